@@ -343,6 +343,7 @@ class Directory(Record):
         kind: ``directory``, ``file``, ``socket``, ``device`` or ``missing``.
         detached: Whether the host has something else at ``source`` than the container sees.
         uncounted: Why the files were not counted: ``scratch`` or ``denied``.
+        unreadable: How many of the files their permissions deny to the owner, if that is known.
         complete: Whether the count ended within its limit.
         sqlite: The bytes in use of each SQLite database.
         sqlite_filled: How many of its tables have rows, if that could be read.
@@ -362,6 +363,7 @@ class Directory(Record):
     files: int = 0
     bytes: int = 0
     empty: int = 0
+    unreadable: int | None = None
     complete: bool = True
     sqlite: dict[str, int] = {}
     sqlite_filled: dict[str, int] = {}
@@ -434,6 +436,7 @@ class HostState(Record):
     programs: Observed[dict[str, str]] = _NOT_READ
     jobs: Observed[dict[str, DeferredJob]] = _NOT_READ
     sockets: Observed[dict[str, UnixSocket]] = _NOT_READ
+    admins: Observed[dict[str, str]] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
     directories: Observed[dict[str, Directory]] = _NOT_READ
     killed: Observed[tuple[str, ...]] = _NOT_READ

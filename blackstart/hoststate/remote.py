@@ -18,7 +18,7 @@ from blackstart.pace import paced
 TIMEOUT_S = paced(240.0)
 _PACKAGE = "blackstart.hoststate.agent"
 _MODULES = (
-    *("jobs", "sqlite", "actions"),
+    *("jobs", "sqlite", "actions", "accounts"),
     *("processes", "mounts", "containers", "disks", "web", "protocols", "web_servers"),
     *("shares", "listeners", "walk", "directories", "databases", "services", "asking", "data"),
     *("daemons", "crontabs", "deferred", "sockets", "main"),

@@ -40,7 +40,7 @@ CHECKS: Mapping[str, str] = {
     **dict.fromkeys(("system", "units", "user_units", "programs", "jobs"), UNITS),
     **dict.fromkeys(("containers", "podman", "engines", "workloads"), CONTAINERS),
     **dict.fromkeys(("addresses", "routes"), NETWORK),
-    **dict.fromkeys(("answers", "shares", "daemons", "sockets"), SERVICES),
+    **dict.fromkeys(("answers", "shares", "daemons", "sockets", "admins"), SERVICES),
     **dict.fromkeys(("databases", "directories", "killed"), DATA),
     **dict.fromkeys(("firewall", "jails", "sysctls", "wireguard"), RULES),
     "ports": PORTS,
@@ -53,7 +53,7 @@ CHECKS: Mapping[str, str] = {
 NOT_COMPARED = Lack("host and twin could not be compared", transient=True)
 _SECONDARY = (
     *("system", "user_units", "programs", "jobs", "podman", "workloads"),
-    *("daemons", "sockets", "killed"),
+    *("daemons", "sockets", "admins", "killed"),
 )
 """The parts that are known on any host, and so do not show that their check was carried out."""
 _PREVENTIVE_FIX = re.compile(r" (enable|enable-linger|unmask|--restart) | from a systemd unit")

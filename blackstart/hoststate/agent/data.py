@@ -74,6 +74,13 @@ def _wanted_paths(services: Services) -> Iterator[Json]:
             inside = any(is_below(path, it) for it in volumes)
             if path.startswith("/") and not (known or inside or re.search(r"[$%]", path)):
                 paths.append({"role": role, "path": path, "pid": pid})
+        # A web server's first process is root, and leaves the requests to its children.
+        workers = [
+            it.pid for it in processes if it.parent == first and it.name == processes[0].name
+        ]
+        for item in paths:
+            if workers and item["role"].startswith("web root "):
+                item["worker"] = workers[-1]
         paths = paths[: MOST_PER_OWNER + len(mounted)]
         # A directory that the service has stopped using, or has not opened yet, is still read.
         roles = {it["role"] for it in paths}
@@ -97,7 +104,8 @@ def read_directories(services: Services) -> Json:
         # An argument that only looks like a path may be a secret, so it does not leave the host.
         if found[key].get("kind") != "missing" or item["role"] in earlier.get(item["owner"], ()):
             fields = (item | found[key]).items()
-            directories[key] = {name: it for name, it in fields if name not in ("pid", "links")}
+            internal = ("pid", "worker", "links")
+            directories[key] = {name: it for name, it in fields if name not in internal}
     return directories
 
 

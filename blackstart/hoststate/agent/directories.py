@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache
 
+from blackstart.hoststate.agent.accounts import Credentials, credentials_of
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root, read_text
 from blackstart.hoststate.agent.mounts import Mount, is_below, mount_at, mounts_of, resolve
@@ -192,7 +193,8 @@ class Reader:
     excluded: Sequence[str]
 
     def read(self, paths: Mapping[str, Json], *, remote: bool) -> Json:
-        """Return what is at each ``path``, by role. ``source`` is a volume's path on the host.
+        """Return what is at each ``path``, by role. ``source`` is a volume's path on the host,
+        and ``worker`` the process that opens the files, if that is another one.
 
         Unless ``remote`` is set, a path on a network mount is only marked as such, so that each can
         be read by a job of its own.
@@ -206,6 +208,7 @@ class Reader:
             role: _stat_source(it.get("source", ""), on_host, remote=remote)
             for role, it in paths.items()
         }
+        readers = {role: credentials_of(it.get("worker", self.pid)) for role, it in paths.items()}
         if any(role.startswith(WORKING_DIRECTORY) for role in paths):
             os.chdir(f"/proc/{self.pid}/cwd")
         enter_root(self.pid)
@@ -228,7 +231,8 @@ class Reader:
                 # A process that entered a directory before a late mount still sees what is beneath.
                 start = "." if role.startswith(WORKING_DIRECTORY) else path
                 source = wanted.get("source") or path
-                place = _Place(start, path, source, sources[role], "uncounted" not in wanted)
+                is_counted = "uncounted" not in wanted
+                place = _Place(start, path, source, sources[role], is_counted, readers[role])
                 found[role] = self._read_place(place, mounts, descriptors)
         return found
 
@@ -269,7 +273,9 @@ class Reader:
         skipped = _names_below(place.path, (it.path for it in mounts))
         skipped |= _names_below(place.on_host, self.excluded)
         try:
-            counts = count_files(place.start, skipped.__contains__, shallow=found["is_remote"])
+            counts = count_files(
+                place.start, skipped.__contains__, shallow=found["is_remote"], reader=place.reader
+            )
         except PermissionError:  # as on a share with root_squash
             return {"uncounted": "denied"}
         inner = () if found["is_remote"] else mounts
@@ -283,6 +289,7 @@ class _Place:
     on_host: str
     inode: tuple[int, int] | None
     is_counted: bool
+    reader: Credentials | None
 
 
 def _names_below(directory: str, paths: Iterable[str]) -> set[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from blackstart.hoststate.agent.accounts import read_admins
 from blackstart.hoststate.agent.asking import read_answers
 from blackstart.hoststate.agent.daemons import read_daemons, read_programs
 from blackstart.hoststate.agent.data import read_databases, read_directories
@@ -35,6 +36,7 @@ def read(request: Json) -> Json:
         "programs": read_programs(services),
         "jobs": read_deferred_jobs(services),
         "sockets": read_sockets(services),
+        "admins": read_admins(),
         "gaps": services.gaps,
         "failures": services.failures,
     }

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
 
+from blackstart.hoststate.agent.accounts import READ, SEARCH, Credentials
 from blackstart.hoststate.agent.jobs import Json
 from blackstart.hoststate.agent.sqlite import measure_databases
 
@@ -26,18 +27,25 @@ _SCRATCH_FILE = re.compile(
 _SQLITE_FILE = re.compile(r"\.(db|sqlite3?|db3)$")
 
 
-def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool = False) -> Json:
+def count_files(
+    path: str,
+    is_excluded: Callable[[str], bool],
+    *,
+    shallow: bool = False,
+    reader: Credentials | None = None,
+) -> Json:
     """Count the files below a path, breadth first. Raises ``OSError`` if it cannot be listed.
 
     ``is_excluded`` takes a relative path. A ``shallow`` count lists only the directory itself.
-    Symbolic links are not followed; ``links`` has their targets by relative path.
+    Symbolic links are not followed; ``links`` has their targets by relative path. ``unreadable``
+    counts the files that the ``reader`` may not read.
     """
-    counts = {"files": 0, "bytes": 0, "empty": 0}
+    counts = {"files": 0, "bytes": 0, "empty": 0, "unreadable": 0}
     databases: dict[str, str] = {}
     links: dict[str, str] = {}
-    queue, left = deque([""]), MOST_ENTRIES
+    queue, left = deque([("", _denies(reader, SEARCH, path))]), MOST_ENTRIES
     while queue and left > 0:
-        relative = queue.popleft()
+        relative, is_closed = queue.popleft()
         try:
             with os.scandir(os.path.join(path, relative)) as listing:
                 entries = sorted(islice(listing, left), key=lambda it: it.name)
@@ -55,7 +63,8 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
             if shallow:
                 counts["files"] += 1
             elif entry.is_dir(follow_symlinks=False):
-                queue += [] if SCRATCH.search(entry.name) else [name]
+                inner = (name, is_closed or _denies(reader, SEARCH, entry.path))
+                queue += [] if SCRATCH.search(entry.name) else [inner]
             elif entry.is_symlink():
                 with suppress(OSError):
                     links[name] = os.readlink(entry.path)
@@ -64,8 +73,15 @@ def count_files(path: str, is_excluded: Callable[[str], bool], *, shallow: bool 
                     status = entry.stat(follow_symlinks=False)
                     counts["files"] += 1
                     counts["empty"] += status.st_size == 0
+                    counts["unreadable"] += is_closed or _denies(reader, READ, entry.path)
                     if not _SQLITE_FILE.search(name):  # those are compared without free pages
                         counts["bytes"] += status.st_size
                     elif len(databases) < MOST_DATABASES:
                         databases[name] = entry.path
     return {**counts, "complete": left > 0, "links": links, **measure_databases(databases)}
+
+
+def _denies(reader: Credentials | None, access: int, path: str) -> bool:
+    with suppress(OSError):
+        return reader is not None and not reader.allow(access, path, os.stat(path))
+    return False

@@ -1,6 +1,7 @@
 """The subjects of a host's state. To add one, write a file, list it here and add its field."""
 
 from blackstart.hoststate.subjects.addresses import ADDRESSES, ROUTES
+from blackstart.hoststate.subjects.admins import ADMINS
 from blackstart.hoststate.subjects.answers import ANSWERS, SHARES
 from blackstart.hoststate.subjects.containers import CONTAINERS, ENGINES, PODMAN
 from blackstart.hoststate.subjects.daemons import DAEMONS, PROGRAMS
@@ -22,7 +23,7 @@ from blackstart.hoststate.subjects.units import UNITS, USER_UNITS
 from blackstart.hoststate.subjects.workloads import GUESTS, WORKLOADS
 
 RUNS = (UNITS, USER_UNITS, PORTS, CONTAINERS, PODMAN, WORKLOADS, GUESTS, MOUNTS, ADDRESSES, ROUTES)
-SERVES = (ANSWERS, SHARES, DAEMONS, JOBS, SOCKETS)
+SERVES = (ANSWERS, SHARES, DAEMONS, JOBS, SOCKETS, ADMINS)
 DATA = (DATABASES, DIRECTORIES, KILLED)
 NETWORK = (FIREWALL, JAILS, SYSCTLS, WIREGUARD)
 SOFTWARE = (PACKAGES, MODULES, FILES)

@@ -65,7 +65,7 @@ def _compare_jobs(comparison: Comparison, old: Jobs, new: Jobs) -> None:
     _compare_obstacles(comparison, old, new)
     for name in sorted(old.keys() & new.keys()):
         for path in sorted(_lost_files(old[name], new[name])):
-            text = f"{_describe(name)} needs {path}, which is missing or not executable"
+            text = f"{_describe(name)} needs {path}, which is missing or unusable"
             subject = f"{name}{path}"
             if (
                 comparison.rules.older

@@ -142,9 +142,28 @@ def _lost_view(comparison: Comparison, was: Directory, now: Directory) -> _Loss 
     if detached and was.kind == "directory":
         reason = f"the host has replaced {on_host}, or mounted something there, since it started"
         return _Loss(before, "has an outdated view", reason, restart)
+    return _lost_permission(comparison, was, now)
+
+
+def _lost_permission(comparison: Comparison, was: Directory, now: Directory) -> _Loss | None:
+    """Return a loss if the owner may not write to the path any more, or read its files."""
+    on_host = shlex.quote(now.source or now.path)
     if was.writable and not now.writable:
-        return _Loss("write access", "is read-only", fix=f"findmnt -T {shlex.quote(on_host)}")
+        return _Loss("write access", "it is read-only", fix=f"findmnt -T {on_host}")
+    if _has_become_unreadable(was, now) and not comparison.rules.older:
+        after = f"the service may not read {now.unreadable} of {now.files}"
+        return _Loss(_describe(was), after, fix=f"ls -la {on_host}")
     return None
+
+
+def _has_become_unreadable(was: Directory, now: Directory) -> bool:
+    """Return whether permissions deny an owner most of the files that it could read."""
+    if was.unreadable is None or now.unreadable is None or now.unused:
+        return False
+    denied = now.unreadable - was.unreadable
+    return (
+        denied > 0 and 2 * (now.files - now.unreadable) < was.files - was.unreadable <= 2 * denied
+    )
 
 
 def _is_other_file_system(was: Directory, now: Directory) -> bool:

@@ -47,6 +47,7 @@ def linked(address):
 
 
 LOSSES = {
+    "alice is no longer in the group sudo": ({"admins": {"alice": "sudo"}}, {"admins": {}}),
     "jail sshd no longer runs": ({"jails": ("nginx", "sshd")}, {"jails": ("nginx",)}),
     "302 to /login, and now 200": (page(302, final=200, redirect="/login"), page()),
     "now 301 to http://old.lan/": (page(), page(301, redirect="http://old.lan/")),

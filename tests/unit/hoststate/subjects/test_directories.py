@@ -232,6 +232,10 @@ BENEATH = "it started before /srv was mounted...order app.service after...After=
     case(
         "read-only", volume(), volume(writable=False), lost("read-only", fix="findmnt -T /srv/app")
     ),
+    case("denied", has(9, unreadable=0), has(9, unreadable=5), lost("may not read 5 of 9")),
+    case("a few files denied", has(9, unreadable=0), has(9, unreadable=4)),
+    case("new files denied", has(9, unreadable=0), has(99, unreadable=90)),
+    case("denied, and not known before", has(9), has(9, unreadable=9)),
     case("read-only before", has(writable=False), has(writable=False)),
     case("replaced", volume(), volume(detached=True), lost("replaced /srv/app...", fix=RESTART)),
     case("detached before", has(detached=True), has(detached=True)),

@@ -1,0 +1,22 @@
+"""The users whose group lets them become root."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.subject import Subject
+
+
+def _compare_admins(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    for user in sorted(old.keys() - new.keys()):
+        text = f"the administrator {user} is no longer in the group {old[user]}"
+        if comparison.rules.older:
+            comparison.add_warning("admins", text, user)
+        else:
+            fix = shlex.join(["usermod", "-aG", old[user], user])
+            comparison.add_missing("admins", text, fix, user, final=True)
+
+
+ADMINS = Subject("admins", "administrators", _compare_admins, lambda it: dict(it.agent("admins")))
