@@ -173,7 +173,9 @@ def examine(job: Job, disks: Disks) -> Json:
         elif _is_usable(path, role, job.users.get(path, "")):
             found["present"].append(path)
             shebang = _SHEBANG.match(read_text(path, 256)) if role == "program" else None
-            if shebang and is_readable(shebang[1]):
+            if shebang and not is_readable(shebang[1]):
+                found["unread"].append(path)
+            elif shebang:
                 found["obstacles"].update(_interpreter_obstacles(path, *shebang.groups()))
         elif role != "argument":
             found["missing"].append(path)

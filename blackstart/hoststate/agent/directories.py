@@ -193,9 +193,9 @@ class Reader:
     excluded: Sequence[str]
 
     def read(self, paths: Mapping[str, Json], *, remote: bool) -> Json:
-        """Return what is at each ``path``, by role. ``source`` is a volume's path on the host,
-        and ``worker`` the process that opens the files, if that is another one.
+        """Return what is at each ``path``, by role. ``source`` is a volume's path on the host.
 
+        ``worker`` is the process that opens the files, if that is another one.
         Unless ``remote`` is set, a path on a network mount is only marked as such, so that each can
         be read by a job of its own.
         """

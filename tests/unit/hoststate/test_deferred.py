@@ -191,6 +191,14 @@ def test_script_on_a_network_mount_is_not_read_and_not_missed_without_the_mount(
     assert compare(before, after).lost == ()
 
 
+def test_interpreter_on_a_network_mount_is_not_missed_without_the_mount(script, monkeypatch):
+    script.write_text("#!/nas/venv/bin/python\n")
+    after = jobs(f"{script}")
+    nas = MountedAt("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
+    monkeypatch.setattr(deferred, "mounts_of", lambda _: [nas])
+    assert compare(jobs(f"{script}"), after).lost == ()
+
+
 def test_new_script_on_an_absent_network_mount_is_a_warning():
     mounts = {"/nas": Mount(source="nas:/", type="nfs4")}
     changes = compare(state(jobs=jobs("/bin/sh").jobs.value, mounts=mounts), jobs("/nas/job"))
