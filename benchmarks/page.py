@@ -271,12 +271,15 @@ def twin_command(command: dict[str, float], floor_s: float) -> Iterator[str]:
     yield "|---|---|"
     for name, title in TWIN_STAGES.items():
         yield f"| {title} | {command[name]:.0f} |"
-    strictest = 2.6 * min(command["first_boot"], command["second_boot"]) + holds_s
-    yield "\nEmulated boots vary. With the command's own quicker boot as the floor, the limit below"
-    yield f"would be {strictest:.0f} s. The host is emulated too, and spends"
-    yield f"{command['host_cpu_s']:.0f} s of CPU time on the reads, the checks and the blocks."
+    yield f"\nThe host is emulated too, and spends {command['host_cpu_s']:.0f} s of CPU time on the"
+    yield "reads, the checks and the blocks."
     most = 1.3 * floor_s + holds_s
-    why = "the floor has no reads and no comparisons"
+    boots_s = command["first_boot"] + command["second_boot"]
+    reads_s = command["reading"] + command["comparing"] - holds_s
+    why = (
+        f"the boots take {boots_s:.0f} s, but reading the state of the emulated host and twin, six "
+        f"times in all, takes {reads_s:.0f} s, and the floor has no such reads"
+    )
     yield goal(
         f"at most 1.3 times the floor plus the hold times ({most:.0f} s)", seconds <= most, why
     )
