@@ -29,6 +29,7 @@ CAUSE = "directory: parameter not set"
 
 def prepare(phases: Phases) -> tuple[image.DemoImage, emulator.Emulator]:
     """Return the demo's disk and a QEMU. Building the disk runs this command again through sudo."""
+    computer.adopt_caller_environment()  # under sudo, the cache is still the caller's
     disk = image.image_location_in_cache(cache())
     if not disk.directory.exists():
         computer.require_root()
