@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import json
+import os
+
 import pytest
 
+from blackstart.rack import host
 from blackstart.rack.errors import MachineError
+from blackstart.rack.phases import Phases
+from blackstart.rack.twin_demo import image, tour
 from blackstart.rack.twin_demo.tour import require_detection
 
 DETECTED = {
@@ -27,3 +33,17 @@ def test_demo_fails_unless_the_twin_reports_the_cause(difference):
     require_detection([other, DETECTED])
     with pytest.raises(MachineError, match=r"did not report why photos\.service fails"):
         require_detection([other])
+
+
+def test_demo_under_sudo_finds_its_disk_in_the_cache_of_the_caller(tmp_path, monkeypatch):
+    built = image.image_location_in_cache(tmp_path / "caller/blackstart/rack")
+    built.directory.mkdir(parents=True)
+    (file := tmp_path / "environment").write_text(
+        json.dumps({"XDG_CACHE_HOME": str(tmp_path / "caller")})
+    )
+    sudo = {"SUDO_UID": str(os.geteuid()), "SUDO_GID": "0", "SUDO_USER": "caller"}
+    of_root = {"XDG_CACHE_HOME": str(tmp_path / "root"), host.ENVIRONMENT_FILE: str(file)}
+    monkeypatch.setattr(os, "environ", sudo | of_root)
+    monkeypatch.setattr(host, "require_root", lambda: pytest.fail("the disk is built again"))
+    monkeypatch.setattr(tour.emulator, "find", lambda _: None)
+    assert tour.prepare(Phases())[0] == built
