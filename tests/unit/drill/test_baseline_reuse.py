@@ -28,7 +28,7 @@ class WebServer(Host):
     [(200, 5, 200, 1), (200, RECENT_S + 1, 200, 2), (200, 5, 502, 2), (502, 5, 502, 2)],
     ids=["unchanged", "too old", "changed between the drills", "did not come back"],
 )
-def test_baseline_needs_one_read_only_if_it_matches_a_recent_recovery(
+def test_drill_baseline_needs_only_one_read_if_it_matches_the_state_after_a_recent_drill(
     after_fault, pause_s, before_next, reads
 ):
     host, recovered = WebServer([200]), {}

@@ -67,7 +67,9 @@ def test_wait_for_the_site_to_settle_is_reported_every_30_seconds_until_it_ends(
         ("hosts/b/system_state", "degraded", 70),
     ],
 )
-def test_losses_of_a_compared_host_are_not_awaited_again(monkeypatch, path, after, waited_s):
+def test_drill_does_not_wait_again_for_a_host_whose_state_was_already_compared(
+    monkeypatch, path, after, waited_s
+):
     difference = SimpleNamespace(path=path, after=after, klass="converging")
     monkeypatch.setattr(judging, "compare", lambda *_: [difference])
     drill = Drill()
@@ -89,13 +91,13 @@ OWN = SimpleNamespace(name="own", judge=lambda _: [PASSED])
         ([SimpleNamespace(name="broken")], ("broken", "a1", "unproven")),
     ],
 )
-def test_drill_without_a_result_of_an_invariant_is_unproven(invariants, first):
+def test_drill_is_unproven_if_no_invariant_returns_a_result(invariants, first):
     drill = Drill()
     drill.evaluator.judge(invariants, good(), {})
     assert (drill.judged, STEP in drill.steps) == ([first, UNCHANGED], False)
 
 
-def test_hosts_losses_are_judged_and_listed_with_the_other_differences():
+def test_drill_journal_lists_the_losses_of_a_host_with_the_other_differences():
     drill, tolerate = Drill(), (entry("hosts/nas/ports/81"),)
     inventory = site().model_copy(update={"tolerate": tolerate})
     drill.evaluator.judge([OWN], good(inventory=inventory), {"nas": HostRecord(WELL, BROKEN)})
@@ -125,7 +127,7 @@ def test_aborted_drill_reports_only_definite_damage():
     assert drill.judged == [("nobody-killed", "a2", "fail")]
 
 
-def test_drill_records_the_judgements_about_lost_ssh_logins():
+def test_drill_records_the_verdicts_of_the_ssh_lockout_check():
     drill = Drill()
     drill.evaluator.judge_lost_logins(SimpleNamespace(judge_lost_logins=lambda: [PASSED]))
     assert drill.judged == [("own", "a1", "pass")]

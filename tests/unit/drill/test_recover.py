@@ -258,7 +258,7 @@ def test_recover_command_reports_a_bug_in_one_revert_and_reverts_the_next(harnes
 
 
 @pytest.mark.parametrize(("directory", "closes"), [("drill", 1), ("file/drill", 0)])
-def test_journal_of_a_recovery_closes_only_a_file_that_it_has_opened(
+def test_recover_command_closes_its_journal_only_if_it_could_open_it(
     harness, tmp_path, monkeypatch, directory, closes
 ):
     (tmp_path / "file").touch()
@@ -280,7 +280,7 @@ def test_scan_for_leftover_timers_gets_one_timeout_for_each_batch_of_hosts(harne
 
 
 @pytest.mark.parametrize(("user", "is_reverted"), [(0, True), (4000, True), (4001, False)])
-def test_recover_command_trusts_only_root_the_caller_and_the_owner(
+def test_recover_command_reverts_only_faults_recorded_by_root_the_caller_or_the_owner(
     harness, monkeypatch, user, is_reverted
 ):
     broken(harness, "nas-block", "one")

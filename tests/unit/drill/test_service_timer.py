@@ -37,7 +37,7 @@ class WarmingHost(Host):
     [(1, [15, 17, 19, 21, 23], (21, 23)), (60, [], (12, 12))],
     ids=["quick host", "slow host"],
 )
-def test_quick_host_is_read_during_the_hold_until_its_services_answer(
+def test_fast_host_is_polled_during_the_hold_time_until_its_services_respond(
     baseline_s, early_reads, bounds
 ):
     box = WarmingHost(baseline_s)

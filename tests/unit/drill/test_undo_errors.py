@@ -80,7 +80,7 @@ def test_undo_runs_on_the_target_unless_the_plan_names_another_host(declared, ho
         (FAILS, OK, START_BOUND_S, "not confirmed..."),
     ],
 )
-def test_undo_is_awaited_for_longer_only_while_it_is_in_progress(
+def test_wait_for_an_undo_is_extended_only_while_the_undo_is_in_progress(
     proof, under_way, waited_s, detail
 ):
     site = Site(lambda _, it: {UNIT.proof(): proof, UNIT.under_way(): under_way}.get(it, OK))
@@ -150,7 +150,7 @@ def test_deadman_needs_an_undo_action_for_its_own_host():
         (CommandResult(74, "", "full"), DriverError, "renewed: full"),
     ],
 )
-def test_failed_renewal_is_a_rejection_only_if_the_timer_has_fired(result, error, text):
+def test_failed_deadman_renewal_raises_rejected_only_if_the_timer_has_fired(result, error, text):
     with pytest.raises(DriverError, match=text) as caught:
         DeadMen(Site(lambda *_: result)).renew(DEADMAN)
     assert caught.type is error
@@ -191,10 +191,12 @@ def test_deadman_counts_as_fired_once_its_lease_has_passed(hangs, silent_s, trou
         ("p", "--project-name p --project-directory /opt/web up --detach web", ".project=p"),
     ],
 )
-def test_redeploy_names_the_project_and_services_if_the_plan_has_them(project, command, selector):
+def test_compose_redeploy_command_names_the_project_and_services_from_the_fault_plan(
+    project, command, selector
+):
     action = IN_GUEST.model_copy(update={"project": project})
     assert (action.command(), action.containers) == (Ending(command), Ending(selector))
 
 
-def test_guest_start_of_the_hypervisor_itself_counts_as_under_way():
+def test_guest_start_counts_as_in_progress_if_the_hypervisor_itself_is_starting_it():
     assert "||" in StartGuest(vmid=101, tool="qm").under_way()

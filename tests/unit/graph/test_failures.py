@@ -66,7 +66,7 @@ def test_dns_guests_on_one_host_have_that_host_as_a_single_point_of_failure() ->
     assert [item.part for item in pairs(given)["dns"].domains] == ["node/pve1"]
 
 
-def test_shared_local_storage_on_a_separate_disk_is_reported_as_its_host_failing() -> None:
+def test_single_point_of_failure_is_the_node_when_both_dns_guests_use_its_local_storage() -> None:
     disk = sites.fstab(sites.NOFAIL, sites.NAS, ("UUID=2", "/srv/local", "ext4", "defaults"))
     store = StoreDefinition(name="local", kind="dir", path="/srv/local")
     given = replace(with_fstab(inputs(3), pve1=disk), stores=seen((store,), "api GET storage"))

@@ -24,7 +24,7 @@ def test_admins_are_the_members_of_sudo_wheel_and_admin(tmp_path, monkeypatch):
         (0o750, 0o640, True, 0),
     ],
 )
-def test_files_are_unreadable_by_their_own_mode_or_that_of_a_directory(
+def test_file_is_unreadable_if_its_mode_or_that_of_a_parent_directory_denies_access(
     tmp_path, directory, file, is_member, unreadable
 ):
     script = tmp_path / "assets/app.js"

@@ -59,7 +59,7 @@ OF_UNIT = problem("ports", "80/tcp", owner="a.service")
         (problem("routes", "/srv"), "undeclared/nas/mounts", False),
     ],
 )
-def test_tolerate_entry_covers_a_problem_under_its_own_its_owners_and_its_former_paths(
+def test_tolerate_entry_matches_a_loss_by_its_path_its_services_path_or_a_legacy_path(
     found, path, is_covered
 ):
     assert (find_tolerance("nas", found, [entry(path)], TODAY) is not None) is is_covered
@@ -81,7 +81,7 @@ def assessed(before=WELL, after=BROKEN, *tolerate):
     return assess("nas", before, after, tolerate=tolerate, today=TODAY)
 
 
-def test_table_lists_losses_consequences_warnings_and_tolerated_problems():
+def test_differences_table_lists_losses_consequences_warnings_and_tolerated_problems():
     rows = assessed(WELL, BROKEN, entry("hosts/nas/ports/81")).table.rows
     assert [(it.result, it.path, it.before, it.after) for it in rows] == [
         ("lost", "hosts/nas/units/a.service", "running", "failed"),
@@ -91,7 +91,7 @@ def test_table_lists_losses_consequences_warnings_and_tolerated_problems():
     ]
 
 
-def test_loss_names_its_first_consequence_an_expired_entry_and_the_end_of_its_log():
+def test_loss_report_has_its_first_consequence_an_expired_tolerate_entry_and_the_log_tail():
     result = assessed(WELL, BROKEN, entry("hosts/nas", YESTERDAY))
     log = [str(it) for it in range(EVIDENCE_LINES + 3)]
     (loss,) = result.with_logs({"a.service": log}).losses
@@ -105,7 +105,7 @@ def test_tolerated_unit_does_not_cover_another_unit_that_requires_it():
     assert [it.problem.subject for it in result.losses] == ["b.service"]
 
 
-def test_tolerate_entry_hides_warnings_and_unread_parts_too():
+def test_tolerate_entry_also_hides_warnings_and_unreadable_parts_of_the_host_state():
     result = assessed(WELL, BROKEN.model_copy(update={"ports": FAILS}), entry("hosts/nas"))
     assert (result.losses, result.warnings, result.unread) == ((), (), ())
 
@@ -118,7 +118,9 @@ def test_tolerate_entry_hides_warnings_and_unread_parts_too():
         ({"units": unknown_fact("test", NO_SYSTEMD), "containers": FAILS}, []),
     ],
 )
-def test_unread_part_counts_unless_it_only_explains_or_needs_systemd(before, parts):
+def test_unreadable_host_state_is_reported_unless_it_is_only_diagnostic_or_needs_systemd(
+    before, parts
+):
     assert [it.part for it in assessed(HostState(**before), HostState(**before)).unread] == parts
 
 
@@ -136,18 +138,20 @@ def test_unread_part_counts_unless_it_only_explains_or_needs_systemd(before, par
         (HostState(), HostState(failures={"the port 80": "x"}), "read now: x", False),
     ],
 )
-def test_unread_part_is_final_only_if_the_earlier_read_failed(before, after, text, final):
+def test_unreadable_host_state_is_retried_unless_it_was_the_baseline_read_that_failed(
+    before, after, text, final
+):
     (found,) = compare(before, after).unread
     assert (found.text, found.final) == (Ending(text), final)
     assert found.subject == ("80" if found.part == "unread" else "")
 
 
-def test_unavailable_parts_are_grouped_by_their_reason():
+def test_unreadable_parts_of_the_host_state_are_grouped_by_their_error():
     before = HostState(answers=LACKS, gaps={"a": "no Python"}, varying=("ports/1", "a/b#page"))
     assert compare(before, before).uncompared == ("a, answers: no Python", Ending("ports/1: ..."))
 
 
-def test_only_a_fluctuating_part_that_improved_between_two_reads_is_marked_as_varying():
+def test_value_is_marked_as_varying_only_if_it_improved_between_the_two_baseline_reads():
     assert without_variation(BROKEN, WELL).varying == (
         "ports/80/tcp",
         "ports/81/tcp",
@@ -193,7 +197,7 @@ def test_reboot_is_recognised_by_the_boot_id_or_the_start_of_systemd(before, aft
         ("session-1.scope", "ss -lntup"),
     ],
 )
-def test_log_command_uses_the_latest_known_name_of_the_owner(owner, command):
+def test_suggested_log_command_uses_the_latest_known_name_of_the_container(owner, command):
     before = state(**engines(both={"name": "old"}, gone={"name": "old"}))
     after = state(**engines(both={"name": "new", "engine": "podman"}))
     assert Comparison(before, after).log_command(owner) == command
@@ -231,12 +235,14 @@ EDITED = state(edited=tuple(f"/etc/firewalld/{it}" for it in "abcde"))
         ),
     ],
 )
-def test_host_fails_only_for_a_loss_that_was_observed_on_the_real_site(record, twin, expected):
+def test_host_verdict_is_fail_only_for_a_loss_that_was_observed_on_the_real_site(
+    record, twin, expected
+):
     found, _ = judge_host(site(), "nas", record, TODAY, twin=twin)
     assert [(it.verdict, it.reason) for it in found] == [(a, Ending(b)) for a, b in expected]
 
 
-def test_host_is_judged_as_a_real_one_by_default():
+def test_service_that_is_still_starting_fails_the_host_verdict_by_default():
     assert judge_host(site(), "nas", HostRecord(WELL, STARTING), TODAY)[0][0].verdict == "fail"
 
 

@@ -122,7 +122,7 @@ def test_file_that_cron_skips_is_a_loss_and_the_printed_fix_repairs_it(etc, name
     assert compare(before, read()).lost == ()
 
 
-def test_crontab_with_another_owner_or_a_second_link_has_an_obstacle(etc):
+def test_crontab_with_a_wrong_owner_or_a_second_hard_link_is_marked_as_rejected_by_cron(etc):
     write(etc / "cron.d/foreign")
     (etc / "copy").hardlink_to(write(etc / "cron.d/linked"))
     assert sorted(reason for it in read().jobs.value.values() for reason in it.obstacles) == [
@@ -154,7 +154,7 @@ def test_new_job_that_cannot_start_is_a_warning_but_a_backup_copy_is_not(etc):
     assert (changes.lost, [it.subject for it in changes.warnings]) == ((), [f"{etc}/daily/new.sh"])
 
 
-def test_crontab_that_was_already_skipped_loses_nothing(etc):
+def test_crontab_that_cron_skipped_before_the_reboot_is_not_reported_as_lost(etc):
     program = write(etc / "program", "", 0o755)
     file = write(etc / "cron.d/a.disabled", f"0 3 * * * root {program}\n")
     before = read()
@@ -171,7 +171,7 @@ def test_job_of_an_expired_account_is_a_loss(etc, expiry, losses):
     assert reasons(compare(before, read()).lost) == ["the account of daemon has expired"] * losses
 
 
-def test_user_that_a_directory_server_may_know_is_not_missing(etc):
+def test_cron_user_is_not_reported_missing_if_nsswitch_uses_a_directory_server(etc):
     write(etc / "nsswitch.conf", "passwd: files sss\n")
     assert [*crontabs.missing_user("gone")] == []
 

@@ -46,11 +46,11 @@ def script(tmp_path):
         ("/opt/a 'unclosed", {}),
     ],
 )
-def test_paths_are_taken_from_the_first_unconditional_command(line, needs):
+def test_paths_required_by_a_job_are_taken_from_its_first_unconditional_command(line, needs):
     assert deferred.needs_of_command(line) == needs
 
 
-def test_unit_needs_its_first_command_and_its_mandatory_environment_files():
+def test_scheduled_unit_requires_its_first_command_and_its_mandatory_environment_files():
     text = shown("ExecStart", "/run/generated") + shown("ExecStartPre", "/opt/generate")
     text += "EnvironmentFiles=/run/secret (ignore_errors=no)\n"
     text += "EnvironmentFiles=/etc/optional (ignore_errors=yes)\n"
@@ -58,7 +58,7 @@ def test_unit_needs_its_first_command_and_its_mandatory_environment_files():
     assert deferred.job_of_unit(shown("ExecStart", "/opt/a", ignore="yes")).needs == {}
 
 
-def test_unit_needs_its_working_directory_unless_systemd_creates_one():
+def test_scheduled_unit_requires_its_working_directory_unless_systemd_creates_one():
     assert deferred.job_of_unit("WorkingDirectory=/opt/a\n").needs == {"/opt/a": "directory"}
     assert deferred.job_of_unit("WorkingDirectory=!/opt/a\n").needs == {}
     assert deferred.job_of_unit("WorkingDirectory=/run/a\nRuntimeDirectory=a\n").needs == {}
@@ -74,7 +74,7 @@ def test_unit_needs_its_working_directory_unless_systemd_creates_one():
         ("User=gone\nDynamicUser=yes", 0),
     ],
 )
-def test_unit_needs_its_user(text, obstacles, tmp_path, monkeypatch):
+def test_scheduled_unit_cannot_start_if_its_user_is_missing(text, obstacles, tmp_path, monkeypatch):
     monkeypatch.setattr(crontabs, "NSSWITCH", f"{tmp_path}/absent")
     assert len(deferred.job_of_unit(text).obstacles) == obstacles
 
@@ -89,7 +89,7 @@ def test_unit_needs_its_user(text, obstacles, tmp_path, monkeypatch):
         ("test -d /srv/a && job >/srv/a/log", []),
     ],
 )
-def test_command_needs_the_directories_that_it_enters_and_writes_to(line, directories):
+def test_job_command_requires_the_directories_that_it_enters_and_writes_to(line, directories):
     assert [*deferred.directories_of_command(line)] == directories
 
 
@@ -112,7 +112,7 @@ def test_script_whose_interpreter_cannot_start_is_a_loss(script, first_line, rea
     )
 
 
-def test_state_of_an_earlier_version_does_not_make_an_old_obstacle_a_loss(script):
+def test_broken_job_is_not_a_loss_if_the_baseline_format_did_not_record_start_errors(script):
     script.write_text("#!/opt/gone\n")
     earlier = jobs(f"{script}").jobs.value["backup.timer"].model_copy(update={"obstacles": None})
     assert compare(state(jobs={"backup.timer": earlier}), jobs(f"{script}")).lost == ()
@@ -138,7 +138,7 @@ def test_timer_that_nothing_starts_after_a_boot_is_a_loss(earlier, shown, losses
     assert len(compare(with_timer(SubState=earlier), with_timer(**shown)).lost) == losses
 
 
-def test_socket_that_accepts_each_connection_is_mapped_to_an_instance():
+def test_active_timers_and_sockets_are_mapped_to_the_services_that_they_trigger():
     def active(*triggers):
         return Unit(active="active", sub="waiting", triggers=triggers)
 
@@ -182,7 +182,7 @@ def test_lock_file_that_a_boot_removes_is_no_loss_and_is_not_recorded(tmp_path):
     assert str(lock) not in before.model_dump_json()
 
 
-def test_script_on_a_network_mount_is_not_read_and_not_missed_without_the_mount(monkeypatch):
+def test_job_script_on_a_network_mount_is_neither_read_nor_reported_as_missing(monkeypatch):
     after = jobs("/nas/job")
     nas = MountedAt("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)
     monkeypatch.setattr(deferred, "mounts_of", lambda _: [nas])
@@ -191,7 +191,7 @@ def test_script_on_a_network_mount_is_not_read_and_not_missed_without_the_mount(
     assert compare(before, after).lost == ()
 
 
-def test_interpreter_on_a_network_mount_is_not_missed_without_the_mount(script, monkeypatch):
+def test_job_interpreter_on_an_absent_network_mount_is_not_reported_as_missing(script, monkeypatch):
     script.write_text("#!/nas/venv/bin/python\n")
     after = jobs(f"{script}")
     nas = MountedAt("1", "0:1", "/", "/nas", "nfs4", "nas:/", writable=True)

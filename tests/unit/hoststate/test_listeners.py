@@ -25,7 +25,7 @@ def gaps(*programs, **options):
 
 @pytest.mark.parametrize("earlier", [(COREDNS, BLOCKY), (BLOCKY, RESOLVED, COREDNS)])
 @pytest.mark.parametrize("later", [*permutations([RESOLVED, COREDNS, BLOCKY]), (COREDNS, BLOCKY)])
-def test_servers_on_one_port_get_their_own_requests_in_any_start_order(earlier, later):
+def test_two_servers_on_one_port_are_each_probed_regardless_of_their_start_order(earlier, later):
     before, first = read_host(*earlier)
     after, second = read_host(*later, baseline=before)
     assert compare(before, after).lost == ()
@@ -61,7 +61,7 @@ def test_known_application_is_queried_only_at_its_public_paths(command, port, pa
     assert [question["path"] for question in sent] == paths
 
 
-def test_each_application_is_listed_once_by_its_unit():
+def test_uncompared_ports_are_listed_on_one_line_for_each_service():
     assert gaps(
         Program("transmission-daemon", ":51413/tcp :9091/tcp :51413/udp"),
         Program("influxd", ":8086/tcp :8088/tcp", "influxdb.service"),
@@ -77,13 +77,13 @@ def test_each_application_is_listed_once_by_its_unit():
     )
 
 
-def test_application_that_answers_is_listed_only_with_its_other_port():
+def test_partly_compared_application_is_listed_with_only_its_uncompared_port():
     assert gaps(Program("syncthing", ":8384/tcp :22000/tcp")) == (
         "syncthing (only port 22000/tcp): no harmless request is known",
     )
 
 
-def test_activated_port_that_an_earlier_version_stored_for_a_database_is_not_listed():
+def test_socket_activated_database_port_in_an_old_state_is_not_listed_as_uncompared():
     ports = Ports(listeners={"3306/tcp": Listener(unit="db.service")})
     stored = {"gaps": {"the answer of port 3306/tcp (systemd)": "it starts on demand"}}
     host = state(ports=ports, **database()).model_copy(update=stored)
@@ -108,7 +108,7 @@ def test_idle_activation_socket_is_listed_as_uncompared_under_its_service():
     assert compare(host, host).uncompared == ("ui: port 9090/tcp: it starts on demand",)
 
 
-def test_gap_of_an_earlier_version_and_a_varying_answer_join_their_unit():
+def test_uncompared_items_from_an_old_state_are_grouped_under_their_service():
     ports = Ports(listeners={"81/tcp": Listener(unit="nginx.service")})
     stored = {"gaps": {"the answer of port 81/tcp (worker)": "unknown"}, "varying": ("answers/q",)}
     host = state(ports=ports, **page()).model_copy(update=stored)

@@ -21,5 +21,5 @@ def test_container_log_is_read_only_while_docker_runs(tmp_path, is_active):
     assert (tmp_path / "queried").exists() is is_active
 
 
-def test_cleaned_log_line_has_no_announced_password():
+def test_quoted_log_line_has_its_labelled_password_redacted():
     assert logs.clean("the password for today: kWmzRtbqe") == "the password for today: <secret>"

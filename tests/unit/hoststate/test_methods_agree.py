@@ -180,7 +180,9 @@ def random_service(draw):
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_all_methods_give_the_true_verdict_for_a_random_recovery(verdicts, seed):
+def test_drill_verify_and_twin_give_the_correct_verdict_for_a_random_recovery_timeline(
+    verdicts, seed
+):
     draw = random.Random(seed)
     services, recovered = zip(random_service(draw), random_service(draw), strict=True)
     found = verdicts(*services)
@@ -192,7 +194,9 @@ def test_all_methods_give_the_true_verdict_for_a_random_recovery(verdicts, seed)
     [(Service(0, 20, 1, "failed"), "fail"), (Service(40), "pass"), (Service(0, 45, 999), "fail")],
     ids=["crashes after 20 s", "starts after 40 s", "restarts every 45 s"],
 )
-def test_all_methods_agree_on_a_late_crash_a_late_start_and_a_slow_loop(verdicts, service, verdict):
+def test_drill_verify_and_twin_agree_on_a_late_crash_a_late_start_and_a_slow_restart_loop(
+    verdicts, service, verdict
+):
     assert {*verdicts(service, Service()).values()} == {verdict}
 
 
@@ -203,7 +207,7 @@ def test_service_still_starting_at_the_deadline_fails_only_where_the_boot_was_ti
     }
 
 
-def test_login_that_is_lost_during_the_hold_never_passes(monkeypatch):
+def test_host_never_passes_if_its_ssh_login_is_lost_during_the_hold_time(monkeypatch):
     def judge(method):
         return method(Host([Service()] * 2, login_ends_s=20), monkeypatch)
 
@@ -214,7 +218,9 @@ def test_login_that_is_lost_during_the_hold_never_passes(monkeypatch):
 
 
 @pytest.mark.parametrize("method", [drill, after_reboot, watch, after_upgrade, rehearsal])
-def test_long_running_services_cause_no_hold_and_an_exited_one_no_long_wait(method, monkeypatch):
+def test_recovery_wait_is_short_for_long_running_services_and_for_one_that_exited(
+    method, monkeypatch
+):
     healthy = Host([Service(-900)] * 2)
     exited = Host([Service(-900), Service(-900, 5, 1, "inactive")])
     assert (method(healthy, monkeypatch), method(exited, monkeypatch)) == ("pass", "fail")

@@ -61,11 +61,11 @@ def returns(reads, before=BEFORE, is_target=True):
         pytest.param({20: {}, 90: {"status": 502}}, (90, None), id="stays down"),
     ],
 )
-def test_service_is_back_when_it_has_started_and_answers_for_good(reads, expected):
+def test_service_outage_ends_once_it_has_started_and_keeps_responding(reads, expected):
     assert returns(reads) == {"nginx": expected}
 
 
-def test_outage_lasts_at_least_from_the_boot_and_at_most_from_the_fault():
+def test_service_outage_has_its_lower_bound_from_the_boot_and_its_upper_from_the_fault():
     outages = time_fault(readings({70: {"started_s": 57}}), FAULT_AT, 50, is_target=True)
     assert outages.services[0].describe_length() == "47s to 57s"
     assert outages.is_late(outages.services[0])
@@ -80,7 +80,7 @@ def test_outage_lasts_at_least_from_the_boot_and_at_most_from_the_fault():
         ({"started_s": 20, "restarts": 1}, False, {"nginx": (20, 20)}),
     ],
 )
-def test_restart_without_a_reboot_counts_only_on_a_target_or_after_a_crash(
+def test_service_restart_is_an_outage_only_on_a_drill_target_or_after_a_crash(
     unit, is_target, expected
 ):
     assert returns({90: {"boot": "old", **unit}}, is_target=is_target) == expected
@@ -95,7 +95,7 @@ def test_missing_connection_extends_an_outage_but_a_logged_error_does_not(kind, 
     assert (outages.services[0].lower_s, outages.services[0].upper_s) == expected
 
 
-def test_service_that_still_fails_because_of_another_loss_is_not_back():
+def test_service_that_still_fails_because_of_another_loss_is_not_counted_as_recovered():
     (read,) = readings({90: {"status": 502}}, WITH_CONTAINER)
     backend, proxy = read.result.losses
     result = replace(read.result, losses=(replace(backend, consequences=(proxy.problem,)),))
@@ -106,7 +106,7 @@ def test_service_that_still_fails_because_of_another_loss_is_not_back():
     }
 
 
-def test_container_without_requests_is_back_when_its_health_check_passes():
+def test_unprobed_container_counts_as_recovered_when_its_health_check_passes():
     reads = {
         30: {"container": {"age_s": 10, "health": "starting"}},
         35: {"container": {"age_s": 15, "health": "healthy"}},
@@ -118,7 +118,9 @@ def test_container_without_requests_is_back_when_its_health_check_passes():
     ("jump_s", "recovery_s", "untimed"),
     [(0, 25, ()), (3600, 12, ("container web",)), (-3600, 12, ("container web",))],
 )
-def test_container_is_untimed_if_the_clock_was_set_after_its_start(jump_s, recovery_s, untimed):
+def test_container_has_no_recovery_time_if_the_clock_was_set_after_its_start(
+    jump_s, recovery_s, untimed
+):
     reads = readings({40: {"container": {"age_s": 15 + jump_s}}}, WITH_CONTAINER)
     outages = time_fault(reads, FAULT_AT, 90, is_target=True)
     assert (outages.recovery_s, outages.untimed) == (recovery_s, untimed)

@@ -75,7 +75,9 @@ def test_bind_mount_of_the_root_file_system_is_read():
 
 
 @pytest.mark.parametrize(("removable", "expected"), [("1", False), ("0", True)])
-def test_usb_disk_may_sleep_but_a_stick_does_not(tmp_path, removable, expected):
+def test_usb_hard_disk_is_treated_as_possibly_sleeping_but_a_flash_drive_is_not(
+    tmp_path, removable, expected
+):
     disk = tmp_path / "usb1/sdq"
     (disk / "queue").mkdir(parents=True)
     (disk / "queue/rotational").write_text("1")
@@ -93,7 +95,7 @@ def test_agent_knows_every_network_file_system():
     assert [kind for kind in NETWORK if not NETWORK_FILE_SYSTEMS.fullmatch(kind)] == []
 
 
-def test_mount_that_an_earlier_version_left_out_is_not_new():
+def test_mount_type_that_an_earlier_version_did_not_record_is_not_reported_as_new():
     units = Units(state="running", units={"data.mount": Unit(active="active", sub="mounted")})
     after = state(mounts=_parse_mounts(("1 0 8:1 / /data rw - jfs /dev/sda1 rw",)))
     assert compare(state(mounts={}), after).warnings

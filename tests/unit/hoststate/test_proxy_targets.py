@@ -38,7 +38,7 @@ def test_nginx_target_is_resolved_through_variables(tmp_path, blocks):
     assert requested(proxy, activated=[":7000"]) == []
 
 
-def test_unknown_port_gets_a_request_only_if_nothing_is_excluded(tmp_path):
+def test_proxy_with_an_unknown_upstream_port_is_probed_only_if_no_port_is_excluded(tmp_path):
     proxy = nginx(tmp_path, "proxy_pass http://door:$from_lua;")
     assert requested(proxy) == ["door.lan"]
     assert requested(proxy, exclude_ports=[7000]) == []

@@ -25,22 +25,24 @@ def times(timeline, **policy):
 
 
 @pytest.mark.parametrize(("age_s", "reads"), [(60, [0]), (59, [0, 1]), (10, [0, 50])])
-def test_hold_counts_from_the_start_of_the_youngest_service(age_s, reads):
+def test_hold_time_counts_from_the_start_of_the_most_recently_started_service(age_s, reads):
     assert times(lambda now: {"ages": {"old": 900 + now, "young": age_s + now}}) == reads
 
 
-def test_hold_of_a_copy_counts_from_the_first_read():
+def test_hold_time_in_a_copy_of_a_host_counts_from_the_first_state_read():
     assert times(lambda now: {"ages": {"a": 900 + now}}, holds_from_first_read=True) == [0, 60]
 
 
-def test_hold_continues_beyond_the_deadline():
+def test_hold_time_continues_beyond_the_recovery_deadline():
     assert times(lambda now: {"ages": {"a": now}}, deadline=-100) == [0, 60]
 
 
 @pytest.mark.parametrize(
     ("status", "reads"), [(Status.MISSING, [0, 3, 63]), (Status.UNREAD, [0, 3])]
 )
-def test_item_without_an_age_is_held_from_its_return_unless_it_was_only_unread(status, reads):
+def test_hold_time_starts_when_a_missing_item_returns_but_not_after_a_mere_read_error(
+    status, reads
+):
     assert times(lambda now: {"problems": {} if now else {"answer": status}}) == reads
 
 
@@ -56,7 +58,9 @@ def test_item_without_an_age_is_held_from_its_return_unless_it_was_only_unread(s
         (Status.STARTING, {"patience_s": 80}, 80),
     ],
 )
-def test_problem_is_awaited_by_its_status_and_only_the_last_read_retries(status, policy, ends_at):
+def test_recovery_wait_depends_on_the_problem_status_and_only_the_last_read_retries(
+    status, policy, ends_at
+):
     samples, result = wait(lambda _: {"problems": {"a": status}}, **policy)
     assert [sample.at for sample in samples if sample.has_retried] == [samples[-1].at] == [ends_at]
     assert result == Done()
@@ -67,11 +71,11 @@ def test_pause_between_reads_grows_from_3_to_15_seconds():
     assert (reads[1], reads[-2] - reads[-3]) == (3, pytest.approx(15))
 
 
-def test_other_services_complete_their_hold_beside_a_final_loss():
+def test_healthy_services_complete_their_hold_time_even_if_another_is_permanently_lost():
     assert times(lambda now: {"problems": {"a": Status.FINAL}, "ages": {"b": now}})[-1] == 60
 
 
-def test_item_that_is_due_after_the_deadline_extends_it_once():
+def test_recovery_deadline_is_extended_once_for_an_item_expected_to_start_after_it():
     starting = {"problems": {"a": Status.STARTING}, "due_s": {"a": 100}}
     assert times(lambda _: starting, deadline=0)[-1] == 100
 
@@ -81,21 +85,21 @@ def test_item_that_fails_again_after_the_deadline_gets_no_second_settle_time():
     assert reads == [0, 3, 63, 63]
 
 
-def test_service_that_never_completes_a_hold_is_a_loop_at_the_deadline():
+def test_service_that_never_stays_up_for_the_hold_time_is_reported_as_a_restart_loop():
     samples, result = wait(lambda now: {"ages": {"a": now % 45, "b": now}})
     assert (result, samples[-1].at) == (Done(("a",)), 330)
 
 
-def test_service_that_restarts_once_after_the_deadline_gets_a_new_hold():
+def test_hold_time_starts_again_for_a_service_that_restarts_once_after_the_deadline():
     samples, result = wait(lambda now: {"ages": {"a": now - 45 if now else 0}}, deadline=0)
     assert (result, samples[-1].at) == (Done(), 105)
 
 
-def test_host_on_which_something_else_always_restarts_does_not_pass():
+def test_host_does_not_pass_if_different_services_keep_restarting_in_turn():
     samples, result = wait(lambda now: {"ages": {f"{now:.0f}": 0, "old": 900 + now}})
     assert (samples[-1].at, result) == (780, Done(("780",)))
 
 
-def test_only_a_starting_item_takes_its_verdict_from_the_method():
+def test_caller_chooses_the_verdict_only_for_an_item_that_is_still_starting():
     assert [status.verdict(Verdict.FAIL) for status in Status] == ["fail"] * 3 + ["unproven"]
     assert Status.STARTING.verdict(Verdict.UNPROVEN) is Verdict.UNPROVEN

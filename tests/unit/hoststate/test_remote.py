@@ -46,7 +46,9 @@ def host(monkeypatch):
 
 
 @pytest.mark.parametrize(("threshold_s", "later"), [(0, "bytecode"), (600, "source")])
-def test_only_a_slow_host_gets_its_bytecode_back(host, monkeypatch, threshold_s, later):
+def test_cached_agent_bytecode_is_sent_only_to_a_host_that_compiles_slowly(
+    host, monkeypatch, threshold_s, later
+):
     monkeypatch.setattr(remote, "COMMAND", f"{remote.COMMAND.rpartition(' ')[0]} {threshold_s}")
     agent = remote.Agent()
     for request in ({"log": "\n@@bytecode AAAA\n"}, {"read": 2}, {"read": 3}):
@@ -54,13 +56,13 @@ def test_only_a_slow_host_gets_its_bytecode_back(host, monkeypatch, threshold_s,
     assert host.programs == ["source", later, later]
 
 
-def test_source_is_sent_again_after_an_upgrade_of_python(host):
+def test_agent_source_is_sent_again_after_the_hosts_python_is_upgraded(host):
     agent = remote.Agent(_bytecode=pack(b"3.9.2 (default)"))
     assert agent.run(host, "box", {"read": 1}) == {"read": 1}
     assert host.programs == ["bytecode", "source"]
 
 
-def test_damaged_bytecode_is_discarded(host):
+def test_damaged_agent_bytecode_is_discarded(host):
     agent = remote.Agent(_bytecode="AAAA")
     assert "the reader failed" in agent.run(host, "box", {})
     assert agent.run(host, "box", {"read": 2}) == {"read": 2}

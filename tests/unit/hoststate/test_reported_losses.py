@@ -58,7 +58,7 @@ def findings_of_verify(after):
 
 
 @pytest.mark.parametrize("after", LOSSES.values(), ids=LOSSES)
-def test_loss_has_the_same_item_reason_and_tolerance_path_in_every_method(after):
+def test_every_command_reports_a_loss_with_the_same_item_reason_and_tolerate_path(after):
     result = assess("nas", BEFORE, after)
     (loss,) = result.results()
     for reported in findings_of_verify(after):
@@ -130,7 +130,9 @@ def test_twin_keeps_the_fix_for_a_unit_that_cannot_be_enabled():
         ("it starts before backup.service", {"items": ("a.service",)}, {"a.service"}),
     ],
 )
-def test_finding_affects_its_items_or_else_only_what_it_names_in_full(problem, more, affected):
+def test_affected_items_of_a_finding_fall_back_to_the_full_names_in_its_message(
+    problem, more, affected
+):
     assert finding("check", Verdict.FAIL, problem, **more).affected == affected
 
 
@@ -153,19 +155,21 @@ def test_origin_of_a_finding_does_not_depend_on_the_name_of_its_check():
         ("custom", "matches_custom_subjects", "other_subjects"),
     ],
 )
-def test_each_subject_maps_to_its_released_twin_and_upgrade_check_names(parts, of_twin, of_upgrade):
+def test_each_host_state_subject_keeps_its_released_twin_and_upgrade_check_names(
+    parts, of_twin, of_upgrade
+):
     for category in map(categories.category_of, parts.split()):
         assert twin_comparison.CHECKS[category] == f"twin_{of_twin}"
         assert upgrade_comparison.CHECKS[category] == f"{of_upgrade}_survive_the_upgrade"
 
 
-def test_every_category_has_a_check_with_a_claim():
+def test_every_host_state_category_maps_to_a_check_that_has_a_description():
     assert {*upgrade_comparison.CHECKS.values()} == {*upgrade_comparison.CLAIMS}
     assert {*twin_comparison.CHECKS.values()} <= {*CLAIMS}
     assert {*Category} - {*twin_comparison.CHECKS} == {Category.PACKAGES, Category.FILES}
 
 
-def test_new_subject_gets_the_check_of_its_category(monkeypatch):
+def test_new_host_state_subject_is_reported_under_the_check_of_its_category(monkeypatch):
     quotas = replace(SUBJECTS[0], name="quotas", category=Category.MOUNTS)
     monkeypatch.setattr(categories, "SUBJECTS", (*SUBJECTS, quotas))
     assert twin_comparison.check_of(Problem(part="quotas", text="")) == "twin_has_mounts"

@@ -41,7 +41,7 @@ def test_listening_socket_is_read_with_its_service_and_mode(monkeypatch):
 @pytest.mark.parametrize(
     ("mode", "clients"), [(0o660, ["group 4002", "user 4001"]), (0o640, []), (0o666, ["everyone"])]
 )
-def test_entries_of_an_acl_count_within_its_mask(monkeypatch, mode, clients):
+def test_socket_acl_entries_are_limited_by_the_acl_mask(monkeypatch, mode, clients):
     entries = [(1, 6, 0), (2, 6, 4001), (2, 6, 61500), (4, 4, 0), (8, 6, 4002), (16, 6, 0)]
     acl = b"\2\0\0\0" + b"".join(struct.pack("<HHI", *it) for it in entries)
     status = SimpleNamespace(st_mode=mode, st_uid=0, st_gid=4003)
@@ -53,14 +53,14 @@ def test_entries_of_an_acl_count_within_its_mask(monkeypatch, mode, clients):
 
 
 @pytest.mark.parametrize("was", ["everyone", "user www-data"])
-def test_client_that_can_no_longer_connect_is_a_loss(was):
+def test_unix_socket_that_a_client_can_no_longer_access_is_a_loss(was):
     (loss,) = compare(open_to(was), open_to("group docker")).lost
     assert loss.text == f"the socket /run/a.sock was open to {was}, and now only to group docker"
     assert loss.owner == "a.service"
 
 
 @pytest.mark.parametrize("now", [("everyone",), ("group a", "group b")])
-def test_wider_permissions_are_no_loss(now):
+def test_wider_socket_permissions_are_not_a_loss(now):
     assert compare(open_to("group a"), open_to(*now)).lost == ()
 
 

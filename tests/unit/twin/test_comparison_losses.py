@@ -43,7 +43,7 @@ WITH_CUSTOM = snapshot().model_copy(update={"custom": {"a": Observed(source="", 
         (replace(baseline(), host=parts.host(architecture=ARM)), USUAL - {MODULES}),
     ],
 )
-def test_check_counts_as_carried_out_only_if_its_part_was_read(machine, checks):
+def test_twin_check_counts_as_run_only_if_its_part_of_the_host_state_was_read(machine, checks):
     assert machine.checks == checks
 
 
@@ -51,7 +51,7 @@ def test_check_counts_as_carried_out_only_if_its_part_was_read(machine, checks):
     ("part", "port", "check"),
     [("firewall", "80/tcp", PORTS), ("firewall", "", RULES), ("answers", "80/tcp", SERVICES)],
 )
-def test_blocked_port_is_reported_with_the_ports_and_not_with_the_rules(part, port, check):
+def test_blocked_port_is_reported_by_the_port_check_and_not_the_firewall_check(part, port, check):
     assert check_of(Problem(part=part, text="", port=port)) == check
 
 
@@ -105,17 +105,19 @@ def with_mount(kind):
         ({"workloads": None}, {"workloads": {}}, {"lack": NOT_COMPARED}),
     ],
 )
-def test_loss_says_whether_to_wait_and_which_fix_applies_to_the_host(before, twin, expected):
+def test_twin_loss_records_whether_it_is_pending_and_which_fix_applies_to_the_host(
+    before, twin, expected
+):
     (loss,), _ = baseline(snapshot(**before)).compare(snapshot(boot_id="twin", **twin))
     assert {name: getattr(loss, name) for name in expected} == expected
 
 
-def test_failed_unit_is_final_while_the_twin_is_still_booting():
+def test_failed_unit_is_reported_at_once_even_while_the_twin_is_still_booting():
     found, _ = baseline().compare(snapshot(state="starting", **cron(FAILED)))
     assert {it.subject: it.pending for it in found} == {"cron.service": False, "": True}
 
 
-def test_sites_of_one_server_are_separate_losses_if_the_twin_causes_only_one_of_them():
+def test_virtual_hosts_are_separate_losses_if_a_twin_limitation_explains_only_one():
     def sites(status):
         remote = site(status, ["192.0.2.99:80"], "remote.lan")
         return site(status, ["192.0.2.10:80"]) | site(status, ["127.0.0.1:80"], "b.lan") | remote
@@ -124,7 +126,7 @@ def test_sites_of_one_server_are_separate_losses_if_the_twin_causes_only_one_of_
     assert [(it.lack is None, len(it.consequences)) for it in found] == [(True, 1), (False, 0)]
 
 
-def test_port_that_was_opened_by_hand_follows_from_its_failed_session():
+def test_failed_login_session_and_the_port_that_it_opened_are_one_loss():
     session = Listener(program="a", unit="session-1.scope")
     before = snapshot({"session-1.scope": RUNNING}, {"80/tcp": session})
     assert len(baseline(before).compare(snapshot({"session-1.scope": FAILED}, {}))[0]) == 1

@@ -105,7 +105,7 @@ def test_modified_twin_reports_its_own_coverage_in_the_summary_and_the_json(modu
     assert assess_twin(tried).coverage.came_back["unit"] == 2
 
 
-def test_twin_that_was_not_modified_has_no_second_coverage():
+def test_unmodified_twin_reports_only_one_coverage_summary():
     assert (
         assess_modified_twin(trial(assessment=EQUAL, last=SimpleNamespace(assessment=EQUAL)))
         is None

@@ -66,7 +66,7 @@ def results(*losses, **changes):
         (Loss(BOOTS, "a", "", lack=NO_NAS), True, BOOTS, "unproven", set()),
     ],
 )
-def test_loss_is_reported_under_one_check_and_withholds_the_passes_that_it_affects(
+def test_twin_loss_fails_one_check_and_related_checks_are_not_reported_as_passed(
     loss, logged_in, check, verdict, withheld
 ):
     first, *others = results(Loss(UPGRADE_BOOTS, "a", ""), loss, logged_in=logged_in)
@@ -133,7 +133,7 @@ def test_warnings_and_uncompared_parts_are_reported_once():
         (replace(FAILED, lack=MINOR), Ending("unproven, because no sensor")),
     ],
 )
-def test_description_has_the_kind_of_boot_a_consequence_and_the_excuse(loss, text):
+def test_loss_description_includes_the_boot_type_a_consequence_and_any_twin_limitation(loss, text):
     assert describe(loss) == text
 
 

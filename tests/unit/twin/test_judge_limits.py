@@ -87,7 +87,9 @@ NO_DISK = DeadEnd("", "no disk", finds_no_disk=True)
         (IDLE | NO_ADDRESS | {"has_sent_frames": False, "prompt_s": 1}, NETWORK, None),
     ],
 )
-def test_stuck_host_is_excused_only_by_what_can_cause_its_failure(seen, check, excuse):
+def test_stuck_host_boot_is_excused_only_by_a_twin_limitation_that_could_cause_it(
+    seen, check, excuse
+):
     loss = host(**seen)
     assert loss.check == check
     assert excuse in loss.lack.reason if excuse else loss.lack is None
@@ -114,13 +116,15 @@ PASSPHRASE = STUCK | {"passphrase": "Unlock"}
         ((), CLOSED | {"prompt_s": AT_PROMPT_S + 1}, "port 80", "too slow"),
     ],
 )
-def test_stuck_guest_is_excused_only_by_what_can_cause_its_failure(omitted, seen, text, excuse):
+def test_stuck_guest_boot_is_excused_only_by_a_twin_limitation_that_could_cause_it(
+    omitted, seen, text, excuse
+):
     loss = guest(omitted, **seen)
     assert text in loss.text
     assert excuse in loss.lack.reason if excuse else loss.lack is None
 
 
-def test_busy_guest_may_stay_at_its_login_prompt_until_the_limit():
+def test_busy_guest_may_stay_at_its_login_prompt_until_the_boot_timeout():
     assert guest(**CLOSED, prompt_s=AT_PROMPT_S) is None
 
 
@@ -142,7 +146,9 @@ def loss_of(part, check=PORTS, before="", **fields):
         (loss_of("firewall", before="open"), False, False),
     ],
 )
-def test_only_a_server_that_may_still_start_can_be_late(loss, may_be_late, may_warm_up):
+def test_twin_allows_extra_time_only_for_a_service_that_may_still_start(
+    loss, may_be_late, may_warm_up
+):
     assert (judge.may_be_late(loss), judge.may_warm_up(loss)) == (may_be_late, may_warm_up)
 
 
@@ -175,7 +181,7 @@ STARTING = replace(FAILED, pending=True)
         (replace(FAILED, final=False, lack=SLOW), Status.FINAL),
     ],
 )
-def test_twin_waits_only_for_a_loss_that_can_end_by_itself(loss, status):
+def test_twin_waits_only_for_a_loss_that_can_resolve_by_itself(loss, status):
     assert judge.status_of(loss) is status
 
 
@@ -222,12 +228,12 @@ def test_clean_reboot_is_skipped_if_it_cannot_change_the_verdict(loss, expected)
 
 
 @pytest.mark.parametrize("power_cut", [FAILED, replace(FAILED, lack=NO_NAS)])
-def test_unproven_loss_of_a_clean_reboot_adds_nothing_to_that_of_a_power_cut(power_cut):
+def test_power_cut_result_is_kept_when_the_same_loss_is_unproven_after_a_clean_reboot(power_cut):
     reboot = replace(FAILED, lack=SLOW)
     assert judge.judge_trial([power_cut], [reboot], logged_in=True) == [power_cut]
 
 
-def test_failure_of_any_earlier_boot_is_kept_as_unproven():
+def test_failure_that_a_later_twin_boot_does_not_repeat_is_kept_as_unproven():
     assert [(key, it.lack) for key, it in judge.confirm([SPOILT, B, {}]).items()] == [
         ("b", judge.ONCE)
     ]

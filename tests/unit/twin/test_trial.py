@@ -185,7 +185,9 @@ def twin_with_slow_disks(*boots):
         ([(90, BROKEN), (0, HEALTHY), (0, BROKEN), (0, BROKEN)], "no-go"),
     ],
 )
-def test_failure_is_excused_only_if_no_boot_with_fast_disks_has_it(run, boots, verdict):
+def test_failure_is_blamed_on_slow_disks_only_if_no_boot_with_fast_disks_shows_it(
+    run, boots, verdict
+):
     assert decision(run(twin_with_slow_disks(*boots))[1]) == verdict
 
 
@@ -261,7 +263,7 @@ def test_requests_use_the_twins_network_and_skip_the_excluded_ports(run):
 
 
 @pytest.mark.parametrize(("kvm", "verdict"), [(False, "go"), (True, "unproven")])
-def test_emulated_twin_gets_a_fuller_processor_after_an_illegal_instruction(
+def test_emulated_twin_gets_a_cpu_model_with_more_features_after_an_illegal_instruction(
     run, monkeypatch, kvm, verdict
 ):
     def explain(_self, losses, *_):
@@ -275,7 +277,7 @@ def test_emulated_twin_gets_a_fuller_processor_after_an_illegal_instruction(
     assert "-cx16" not in board[board.index("-cpu") + 1]
 
 
-def test_enterprise_linux_twin_has_no_fuller_processor_to_try(run):
+def test_enterprise_linux_twin_is_not_retried_with_another_cpu_model(run):
     twin = ScriptedTwin(lambda _: HEALTHY)
     run(twin, kvm=False)
     assert twin.plan.has_basic_cpu

@@ -14,7 +14,9 @@ from blackstart.errors import Found
     ("failures", "raised", "reached"),
     [(["a", "b"], "a", 2), (["a", "ac", "b"], "ac", 2), (["", "a"], "", 1), (["c", "a"], "c", 1)],
 )
-def test_failure_of_accepted_items_is_raised_only_if_no_other_follows(failures, raised, reached):
+def test_check_continues_after_an_accepted_failure_and_raises_it_only_if_no_other_follows(
+    failures, raised, reached
+):
     tested = []
 
     def check():
@@ -28,7 +30,7 @@ def test_failure_of_accepted_items_is_raised_only_if_no_other_follows(failures, 
 
 
 @pytest.mark.parametrize(("items", "error"), [("", pytest.skip.Exception), ("a", Found)])
-def test_skip_does_not_hide_a_deferred_failure(items, error):
+def test_skipping_a_check_does_not_hide_its_earlier_accepted_failure(items, error):
     def check():
         for item in items:
             raise_unless_accepted(Found("wrong", evidence="", fix="", items=(item,)))
@@ -40,6 +42,6 @@ def test_skip_does_not_hide_a_deferred_failure(items, error):
 
 
 @pytest.mark.parametrize(("wrong", "listed"), [("ab", ["b"]), ("a", ["a"])])
-def test_accepted_items_are_listed_only_if_no_other_is_wrong(wrong, listed):
+def test_accepted_items_are_listed_only_if_no_unaccepted_item_fails(wrong, listed):
     with deferring_accepted({"a"}):
         assert unaccepted_or_all(wrong, str) == listed

@@ -16,7 +16,7 @@ from tests.unit.verification.home import NGINX, PHOTOS, finding
 from tests.unit.verification.test_observer import Host, snapshot
 
 
-def test_service_that_gives_up_after_a_go_turns_the_reboot_into_a_failure(home):
+def test_service_that_crashes_after_a_go_verdict_marks_the_reboot_as_failed(home):
     home.run("verify --before reboot:nas")
     home.reboot()
     assert home.run("verify --after reboot").exit_code == 0
@@ -39,7 +39,9 @@ def test_service_that_the_owner_stops_after_a_go_is_a_warning_until_it_runs_agai
 
 
 @pytest.mark.parametrize(("ended_at_s", "is_loss"), [(1800, True), (1900, False), (None, False)])
-def test_next_days_run_reports_only_what_ended_within_30_minutes(monkeypatch, ended_at_s, is_loss):
+def test_later_verify_blames_the_reboot_only_for_services_that_ended_within_30_minutes(
+    monkeypatch, ended_at_s, is_loss
+):
     host, running = Host(monkeypatch), state(**units({"a.service": unit(age_s=100)}))
     memory = host.observe(running, age_s=0, latest=snapshot(running)).memory
     host.slept_s = 86_400
@@ -63,7 +65,7 @@ def test_watch_runs_again_30_minutes_after_a_boot(home, monkeypatch):
 
 
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
-def test_each_loss_is_accepted_alone_by_the_printed_command(home, hosts):
+def test_printed_accept_command_accepts_exactly_one_loss(home, hosts):
     home.disabled, home.broken = {NGINX}, {PHOTOS}
     home.run(f"verify {hosts} --before reboot:nas", named=bool(hosts))
     home.reboot()

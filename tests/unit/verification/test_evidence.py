@@ -59,7 +59,7 @@ def recorded(*runs, **stored):
     return book
 
 
-def test_running_items_are_lasting_units_mounts_and_running_containers():
+def test_running_items_include_long_running_units_mounts_and_running_containers():
     docker = {
         it: Container(name=it, image="", image_id="", status=it) for it in ("running", "dead")
     }
@@ -111,7 +111,7 @@ def test_pass_closes_a_finding_only_if_the_failed_items_still_run(runs, problem,
     ("item", "fix"),
     [(A, "systemctl start a.service"), ("/srv", "mount /srv"), ("web", "docker start web")],
 )
-def test_vanished_item_gets_the_command_that_starts_it(item, fix):
+def test_finding_for_a_vanished_service_suggests_the_command_that_starts_it(item, fix):
     before = run(failure(item, claim="first"), failure(claim="second"), state=running(item))
     (result,) = recorded(before, run(PASSES)).findings[0].results
     assert (result.claim, result.fix) == ("first", Ending(f"{fix}..."))
@@ -137,12 +137,14 @@ def loss(verdict=FAIL, **more):
         (failure(B), [run(PASSES, loss(), state=BOTH)], False),
     ],
 )
-def test_pass_closes_nothing_while_a_reboots_loss_may_explain_it(first, later, stays_open):
+def test_passing_check_does_not_close_a_finding_while_a_service_lost_in_a_reboot_is_down(
+    first, later, stays_open
+):
     item = recorded(run(first, state=BOTH), *later).findings[0]
     assert (item.closed is None, item.details.vanished) == (stays_open, stays_open)
 
 
-def test_new_failure_replaces_the_earlier_one_during_a_reboots_loss():
+def test_new_failure_message_replaces_the_stored_one_even_while_a_reboot_loss_is_open():
     book = recorded(run(failure()), run(failure(problem="new"), loss()))
     assert book.findings[0].problem == "new"
 
@@ -172,7 +174,7 @@ def hidden_by(*entries, first, second):
         ([accept()], failure(problem="x"), failure(problem="x; y"), ["y"]),
     ],
 )
-def test_acceptance_of_a_whole_check_warns_when_it_hides_something_new(
+def test_accepting_a_whole_check_warns_when_that_hides_a_new_failure(
     entries, first, second, hidden
 ):
     found = hidden_by(*entries, first=first, second=second)
@@ -180,13 +182,15 @@ def test_acceptance_of_a_whole_check_warns_when_it_hides_something_new(
 
 
 @pytest.mark.parametrize(("items", "fix"), [((B,), Ending("each `item:`")), ((), "own fix")])
-def test_newly_hidden_failure_suggests_entries_for_items_only_if_it_has_items(items, fix):
+def test_warning_about_a_hidden_failure_suggests_per_item_acceptance_only_if_it_has_items(
+    items, fix
+):
     second = failure(*items, problem="new", fix="own fix", touches=("x",))
     (found,) = hidden_by(accept(), first=failure(A), second=second)
     assert (found.fix, found.touches) == (fix, ("x",))
 
 
-def test_closed_finding_hides_nothing():
+def test_accepted_check_with_a_closed_finding_gives_no_hidden_failure_warning():
     item = stored("verify", "check", known=()).model_copy(update={"closed": day(0)})
     assert recorded(run(accept=[accept()]), findings=[item]).open_findings == ()
 
@@ -197,7 +201,7 @@ def stored(source, claim, target="nas", problem=f"{A} is lost", **details):
     return Deficiency(**usual, **times, details=Details(**details))
 
 
-def test_record_of_format_1_knows_the_items_that_its_text_names():
+def test_findings_in_format_1_get_their_items_from_their_message_text():
     earlier = [stored("verify", "check")]
     book = recorded(run(failure(A, B), accept=[accept()]), findings=earlier)
     assert book.findings[-1].problem == Ending(f"now also hides {B}")
@@ -270,7 +274,7 @@ def test_failure_of_a_twin_or_drill_is_closed_only_by_a_later_boot_that_tests_it
     assert book.findings[0].closed_by == closed_by
 
 
-def test_record_keeps_the_latest_boots_once_and_the_latest_time_of_a_run():
+def test_findings_record_keeps_recent_boots_without_duplicates_and_the_latest_run_time():
     boots = [boot(boot_id=str(it)) for it in range(MAX_BOOTS)]
     book = recorded(run(boot=boot()), run(boot=boot()), run(at=day(0)), boots=boots)
     assert (book.boots, book.verified) == ((*boots[1:], boot()), day(2))

@@ -18,7 +18,7 @@ def after(home):
     return done.exit_code, done.output
 
 
-def test_healthy_neighbour_is_counted_in_the_text_and_the_json(home, app):
+def test_healthy_peer_of_a_rebooted_host_is_counted_in_the_text_and_json_output(home, app):
     home.run("verify --before reboot:nas")
     home.reboot()
     code, text = after(home)
@@ -28,7 +28,9 @@ def test_healthy_neighbour_is_counted_in_the_text_and_the_json(home, app):
 
 
 @pytest.mark.parametrize("watch_runs", ["never", "before the reboot", "after the reboot"])
-def test_neighbours_loss_between_the_gates_blocks_until_it_is_repaired(home, app, watch_runs):
+def test_loss_on_another_host_during_a_planned_reboot_is_a_blocker_until_repaired(
+    home, app, watch_runs
+):
     home.run("verify --before reboot:nas")
     app.running.remove(PHOTOS)
     if watch_runs == "before the reboot":
@@ -43,7 +45,7 @@ def test_neighbours_loss_between_the_gates_blocks_until_it_is_repaired(home, app
     assert after(home)[0] == 0
 
 
-def test_watch_warns_of_a_neighbours_loss_with_its_time_even_if_it_ran_during_the_outage(home, app):
+def test_watch_warns_of_a_loss_on_another_host_even_if_it_ran_during_the_reboot(home, app):
     home.watch()
     home.reachable = False
     app.running.remove(PHOTOS)
@@ -55,13 +57,13 @@ def test_watch_warns_of_a_neighbours_loss_with_its_time_even_if_it_ran_during_th
     assert f"{PHOTOS} no longer runs (lost between" in message
 
 
-def test_host_is_not_compared_while_no_other_has_rebooted(home, app):
+def test_host_state_is_not_compared_when_no_host_has_rebooted(home, app):
     home.watch()
     app.running.remove(PHOTOS)
     assert home.watch() == ""
 
 
-def test_deliberate_stop_on_a_neighbour_is_a_warning_with_the_start_command(home, app):
+def test_service_stopped_on_purpose_on_another_host_is_a_warning_with_a_start_command(home, app):
     home.run("verify --before reboot:nas")
     app.running.remove(PHOTOS)
     app.previous = PreviousBoot(units=frozenset({PHOTOS}))
@@ -71,7 +73,9 @@ def test_deliberate_stop_on_a_neighbour_is_a_warning_with_the_start_command(home
 
 
 @pytest.mark.parametrize("returns", [True, False])
-def test_neighbour_that_was_unreachable_before_is_only_listed(home, app, returns):
+def test_peer_host_that_was_unreachable_before_the_reboot_is_listed_but_does_not_block(
+    home, app, returns
+):
     home.run("verify")
     app.reachable, app.running = False, set()
     home.run("verify --before reboot:nas")
@@ -81,7 +85,7 @@ def test_neighbour_that_was_unreachable_before_is_only_listed(home, app, returns
     assert (code, "not compared: app: it was not read before the reboot" in text) == (0, True)
 
 
-def test_neighbour_that_stops_answering_blocks_and_is_compared_when_it_returns(home, app):
+def test_peer_host_that_becomes_unreachable_blocks_and_is_compared_when_it_returns(home, app):
     home.run("verify --before reboot:nas")
     home.reboot()
     app.reachable = False
@@ -92,7 +96,7 @@ def test_neighbour_that_stops_answering_blocks_and_is_compared_when_it_returns(h
     assert (code, "neighbour app: 3 units came back" in text) == (0, True)
 
 
-def test_loss_of_a_neighbour_that_rebooted_too_blocks(home, app):
+def test_loss_on_a_peer_host_that_also_rebooted_is_a_blocker(home, app):
     home.run("verify --before reboot:nas")
     app.broken.add(PHOTOS)
     home.reboot()

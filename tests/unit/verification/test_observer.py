@@ -93,7 +93,7 @@ def host(monkeypatch):
     return Host(monkeypatch)
 
 
-def test_boot_budget_is_that_of_the_node_or_the_guest():
+def test_boot_budget_comes_from_the_inventory_entry_of_the_node_or_guest():
     assert [boot_budget_s(site(), it) for it in ("nas", "box")] == [10, 60]
 
 
@@ -111,7 +111,7 @@ def test_boot_budget_is_that_of_the_node_or_the_guest():
         (UNREAD, {}, STARTUP_S, "unproven"),
     ],
 )
-def test_observer_waits_for_what_may_still_start_and_then_reads_once_more(
+def test_reboot_observer_waits_for_starting_services_and_then_reads_the_host_again(
     host, found, options, waited_s, verdict
 ):
     seen = host.observe(found, age_s=0, **options)
@@ -123,7 +123,9 @@ def test_observer_waits_for_what_may_still_start_and_then_reads_once_more(
 @pytest.mark.parametrize(
     ("age_s", "is_judged"), [(BUDGET_S - SETTLE_S - 2, False), (BUDGET_S - SETTLE_S, True)]
 )
-def test_boot_stays_unjudged_while_a_service_starts_within_the_budget(host, age_s, is_judged):
+def test_reboot_gets_no_verdict_while_a_service_is_starting_within_the_boot_budget(
+    host, age_s, is_judged
+):
     seen = host.observe(STARTING, age_s)
     assert (seen.memory.boot is not None, len(seen.memory.good)) == (is_judged, 1)
     assert seen.findings[0].problem == Ending(f"{A} is still activating")
@@ -138,7 +140,9 @@ def test_loss_of_an_earlier_reboot_is_compared_without_waiting(host):
 
 
 @pytest.mark.parametrize(("is_awaited", "severity"), [(True, "critical"), (False, "warning")])
-def test_unreadable_part_blocks_only_a_run_that_awaits_the_reboot(host, is_awaited, severity):
+def test_unreadable_host_state_is_a_blocker_only_for_verify_after_reboot(
+    host, is_awaited, severity
+):
     unread = UNREAD.model_copy(update={"mounts": UNREAD.ports})
     seen = host.observe(unread, latest=snapshot(host_state(mounts={})), is_awaited=is_awaited)
     assert [it.severity for it in seen.findings] == [severity]
@@ -176,7 +180,7 @@ def docker(status, age_s=None):
     return {"containers": {"web": web, "db": web.model_copy(update={"name": "db-1"})}}
 
 
-def test_only_what_the_owner_stopped_before_the_reboot_is_excused(host):
+def test_only_services_that_the_owner_stopped_before_the_reboot_are_excused(host):
     host.previous = PreviousBoot(True, frozenset({A}), frozenset({"web-1"}))
     before = snapshot(host_state(**docker("running"), mounts={}))
     seen = host.observe(host_state("inactive", "inactive", **docker("exited")), latest=before)
@@ -235,7 +239,7 @@ def test_reboot_is_called_a_power_loss_only_if_the_shutdown_was_unclean(host, cl
     assert ("power loss" in host.observe(WELL).memory.boot.summary) is (clean is False)
 
 
-def test_second_reboot_fails_while_the_loss_of_the_first_is_missing(host):
+def test_second_reboot_fails_while_a_service_lost_in_the_first_is_still_missing(host):
     good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
     boot = host.observe(STOPPED, good=[good], latest=snapshot(STOPPED)).memory.boot
     assert (boot.verdict, boot.summary) == (
@@ -277,7 +281,9 @@ def current(found=WELL, age=SECOND):
         (current(age=UNREAD_FOR + SECOND), UNREAD, True),
     ],
 )
-def test_state_of_a_boot_in_progress_or_with_new_gaps_is_not_kept(host, latest, found, is_replaced):
+def test_host_state_is_not_saved_during_a_boot_or_if_parts_have_become_unreadable(
+    host, latest, found, is_replaced
+):
     seen = host.observe(found, latest=latest)
     assert seen.memory.latest == (current(found, timedelta()) if is_replaced else latest)
     assert seen.findings == ()
@@ -297,7 +303,7 @@ def test_host_is_read_twice_only_if_something_may_vary(host, latest, reads):
     assert (host.reads, seen.memory.services) == (reads, {A: NOW - SECOND, B: NOW})
 
 
-def test_each_earlier_state_is_compared_while_the_boot_of_another_is_still_starting(host):
+def test_all_stored_baselines_are_kept_while_services_are_still_starting(host):
     seen = host.observe(STARTING, 0, [GoodState(snapshot=snapshot(boot_id="older"))])
     assert [it.snapshot.boot_id for it in seen.memory.good] == ["older", "old"]
 

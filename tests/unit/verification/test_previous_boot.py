@@ -102,7 +102,7 @@ def test_missing_container_is_excused_only_with_evidence_of_its_removal(
 
 
 @pytest.mark.parametrize(("restart", "is_deliberate"), [("always", True), ("remove", False)])
-def test_container_gone_from_a_neighbour_was_removed_unless_it_removes_itself(
+def test_container_missing_on_a_peer_host_counts_as_removed_unless_it_has_auto_remove(
     restart, is_deliberate
 ):
     items = LostItems(400, 400, {}, [WEB.model_copy(update={"restart": restart})])

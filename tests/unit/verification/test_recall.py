@@ -88,7 +88,9 @@ def test_stored_failure_comes_with_the_commands_that_test_and_close_it(item, hos
         (CAME_BACK, finding(CAME_BACK, Verdict.UNPROVEN), [("unproven", False), ("fail", True)]),
     ],
 )
-def test_open_failure_replaces_a_pass_and_is_not_shown_twice(check, current, expected):
+def test_stored_open_failure_overrides_a_passing_result_and_is_not_shown_twice(
+    check, current, expected
+):
     item = stored("verify", check, results=(failure(check=check),))
     found = recall.with_open_failures([current], [item], INVENTORY, day(1))
     assert [(it.verdict, bool(it.notes)) for it in found] == expected
@@ -143,7 +145,7 @@ LOSS, CHECK = stored("verify", CAME_BACK), stored("verify", "check")
         (closed(CHECK, 2), day(1), True),
     ],
 )
-def test_state_before_a_loss_is_forgotten_once_the_owner_has_closed_the_loss(
+def test_old_baseline_is_discarded_once_the_owner_has_closed_its_loss(
     home, item, judged_at, is_kept
 ):
     memory = HostMemory(good=[GoodState(snapshot=snapshot(), judged_at=judged_at)])
@@ -163,7 +165,7 @@ def test_damaged_state_of_one_host_does_not_hide_that_of_the_next(home):
 @pytest.mark.parametrize(
     ("first", "second", "kept"), [(1, 2, "second"), (2, 1, "first"), (1, 1, "second")]
 )
-def test_state_of_the_run_that_read_the_host_later_is_kept(home, first, second, kept):
+def test_concurrent_verify_runs_keep_the_host_state_that_was_read_last(home, first, second, kept):
     for name, number in (("first", first), ("second", second)):
         plan = PlannedReboot(at=day(9), boot_id="plan") if name == "first" else None
         memory = HostMemory(at=day(number), latest=snapshot(boot_id=name), planned=plan)
@@ -172,7 +174,7 @@ def test_state_of_the_run_that_read_the_host_later_is_kept(home, first, second, 
     assert (found.latest.boot_id, found.planned.boot_id) == (kept, "plan")
 
 
-def test_run_without_an_inventory_records_only_the_boots_of_each_host(home):
+def test_verify_without_an_inventory_stores_only_reboot_and_twin_findings_for_each_host(home):
     found = [
         failure(),
         failure(check=TWIN),
@@ -215,7 +217,7 @@ def test_unwritable_record_of_a_host_is_a_warning(home):
     assert record.warnings == [Ending("could not be saved: ...")]
 
 
-def test_finding_is_closed_on_the_host_of_that_name_that_was_verified_last(home):
+def test_finding_id_is_looked_up_on_the_most_recently_verified_host_with_that_name(home):
     for number, address in enumerate("bca"):
         store(named_file(address), LOSS if address != "a" else CHECK)
         os.utime(named_file(address), (number, number))
@@ -284,7 +286,9 @@ OWN, EXEMPT = finding("check", own="a.py"), finding("check", not_applicable="not
         ([failure(), failure(problem="other")], [failure(), failure(problem="other")]),
     ],
 )
-def test_duplicate_of_a_built_in_check_is_kept_only_if_it_adds_something(found, kept):
+def test_custom_check_that_duplicates_a_built_in_one_is_kept_only_if_it_adds_information(
+    found, kept
+):
     assert [*deduplicate_findings(found)] == kept
 
 
@@ -299,12 +303,12 @@ def test_acceptance_is_valid_through_its_last_day(today, is_expired):
 
 
 @pytest.mark.parametrize("found", [finding("check"), failure(check=OPEN_FAULT)])
-def test_pass_or_open_fault_is_never_accepted(found):
+def test_acceptance_never_applies_to_a_passing_check_or_an_unreverted_fault(found):
     entry = Acceptance.model_construct(check=found.check, target="nas", item=None, until=date.max)
     assert found.accepted_by([entry], date.min) is None
 
 
-def test_result_of_the_site_stays_where_earlier_versions_stored_it(home):
+def test_verify_result_is_stored_at_the_same_path_as_in_earlier_versions(home):
     assert result_file("rack") == site_path(VERIFIED) / "rack.json"
 
 

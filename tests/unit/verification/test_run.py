@@ -80,12 +80,12 @@ def test_twin_is_offered_only_if_an_affected_host_has_a_login(home, act, is_offe
         (WAITED, "no-go", "reboot:nas"),
     ],
 )
-def test_only_a_complete_run_can_be_go(home, options, decision, act):
+def test_only_a_verify_run_with_all_checks_can_be_go(home, options, decision, act):
     found = verify(home, **options).report.decision
     assert (found.word, found.act) == (decision, act)
 
 
-def test_failure_of_own_checks_stays_no_go(home):
+def test_verify_with_only_custom_checks_is_no_go_when_one_fails(home):
     home.more = [FAILS]
     assert verify(home, only_own=True).report.decision.word == "no-go"
 
@@ -105,7 +105,7 @@ COLD_ONLY = FAILS.model_copy(update={"harms": ("cold-start",)})
         ([finding("extra", Verdict.UNPROVEN)], {}, None),
     ],
 )
-def test_safe_reboot_is_suggested_if_only_something_else_prevents_a_go(
+def test_reboot_is_suggested_as_safe_if_the_blockers_concern_only_other_operations(
     home, more, options, possible
 ):
     home.more = more
@@ -123,7 +123,7 @@ def test_safe_reboot_is_suggested_if_only_something_else_prevents_a_go(
         ({"named": True}, False, False),
     ],
 )
-def test_host_state_is_kept_only_by_a_plain_run(home, options, keeps_state, keeps_finding):
+def test_host_state_is_saved_only_by_a_plain_verify_run(home, options, keeps_state, keeps_finding):
     home.more = [FAILS, finding("twin_change_works", Verdict.FAIL, "only in this run")]
     found = verify(home, **options)
     assert memory_file(found.inventory, "nas").exists() is keeps_state
@@ -145,7 +145,7 @@ def test_only_an_announced_reboot_is_remembered_as_planned(home, options, is_pla
     ("options", "awaited", "is_forecast"),
     [(REBOOT, (), True), (REBOOTED, ("nas",), False), (WAITED, (), False)],
 )
-def test_rebooted_host_is_awaited_unless_the_wait_has_failed_already(
+def test_verify_waits_for_a_rebooted_host_unless_an_earlier_wait_has_failed(
     home, monkeypatch, options, awaited, is_forecast
 ):
     calls = []
@@ -168,7 +168,7 @@ def test_rebooted_host_is_awaited_unless_the_wait_has_failed_already(
         ({"nginx.service"}, REBOOTED, True),
     ],
 )
-def test_judged_reboot_is_shown_again_only_to_a_run_that_asks_about_it(
+def test_earlier_reboot_result_is_shown_again_only_when_verify_asks_about_reboots(
     home, broken, options, is_shown
 ):
     verify(home)
@@ -186,9 +186,7 @@ def test_judged_reboot_is_shown_again_only_to_a_run_that_asks_about_it(
         ({"before": "upgrade", "upgrade_stage": BEFORE}, {"inventory", "upgrade"}),
     ],
 )
-def test_document_names_its_site_and_has_an_upgrade_only_if_one_was_asked_about(
-    home, options, keys
-):
+def test_verify_json_names_its_site_and_has_an_upgrade_section_only_on_request(home, options, keys):
     assert {"inventory", "hosts", "upgrade", "due"} & verify(
         home, **options
     ).document.keys() == keys
@@ -202,7 +200,7 @@ def test_document_names_its_site_and_has_an_upgrade_only_if_one_was_asked_about(
         ({"tries_change": True}, {"of_change": True}),
     ],
 )
-def test_partial_or_changed_result_does_not_replace_that_of_the_site(
+def test_partial_run_or_change_trial_does_not_replace_the_stored_verify_result(
     home, monkeypatch, options, stored
 ):
     monkeypatch.setattr(running, "log_verification", lambda *_: "logged")
@@ -214,7 +212,7 @@ def test_partial_or_changed_result_does_not_replace_that_of_the_site(
 
 
 @pytest.mark.parametrize("tries_change", [False, True])
-def test_result_of_a_change_has_no_line_about_the_history_of_the_site(home, tries_change):
+def test_change_trial_output_omits_the_history_of_the_site(home, tries_change):
     labels = [label for label, _, _ in lines(verify(home, tries_change=tries_change).report)]
     assert ("history" in labels) is not tries_change
 
@@ -229,7 +227,7 @@ def test_result_of_a_change_has_no_line_about_the_history_of_the_site(home, trie
         ("twin_boots", [finding("twin_boots", Verdict.UNPROVEN)], {}, False),
     ],
 )
-def test_exception_for_an_occasional_check_is_not_reported_as_needless(
+def test_exemption_for_a_check_that_runs_only_occasionally_is_not_reported_as_unused(
     home, check, more, options, is_needless
 ):
     home.more = more

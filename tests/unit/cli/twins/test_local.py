@@ -141,7 +141,7 @@ def test_error_of_the_checks_ends_the_command_without_waiting_for_the_twin(home)
     release.set()
 
 
-def test_twins_of_guests_get_the_guests_that_the_checks_found(home, monkeypatch):
+def test_guest_twins_are_booted_for_the_guests_that_the_checks_discovered(home, monkeypatch):
     guest = FoundGuest(id=101, name="web", kind="qemu", address="192.0.2.5")
     census = Census(hosts={"nas": HostCensus(api="proxmox", guests=(guest,))})
     is_waiting, seen = threading.Event(), []
@@ -181,7 +181,9 @@ def test_crash_of_a_twin_is_raised_after_the_checks_and_gives_no_verdict(home):
         ({"suites": (Path("test_nas.py"),)}, "--testinfra"),
     ],
 )
-def test_twin_that_needs_this_computer_runs_here_despite_an_engine(home, capsys, option, reason):
+def test_twin_that_needs_the_local_computer_runs_locally_despite_a_dask_engine(
+    home, capsys, option, reason
+):
     options = replace(TwinOptions(False, 1, None, engine="dask://127.0.0.1:1"), **option)
     ran = []
     home.twin = lambda trial: ran.append(trial.name)

@@ -83,13 +83,15 @@ def files_of(pid):
     return Files(services_of(), Holder(Process(pid, 0, "app", "", "")))
 
 
-def test_port_is_configured_only_by_a_setting_from_before_the_start(client, tmp_path):
+def test_port_counts_as_configured_only_if_the_settings_file_predates_the_service_start(
+    client, tmp_path
+):
     assert files_of(client).configured_ports(["45001", "45002"]) == {"45001"}
     os.utime(tmp_path / "settings", (time.time() + 5,) * 2)
     assert files_of(client).configured_ports(["45001"]) == set()
 
 
-def test_lost_group_is_traced_to_a_path_that_only_its_members_can_use(tmp_path):
+def test_lost_unix_group_is_linked_to_a_path_that_only_its_members_can_access(tmp_path):
     for name, mode in (("a", 0o755), ("b", 0o750)):
         (tmp_path / name).mkdir()
         (tmp_path / name).chmod(mode)
@@ -118,7 +120,9 @@ def test_lines_of_a_log_file_are_dated_from_its_modification_across_midnight(tmp
 
 
 @pytest.mark.parametrize("is_rotated", [False, True])
-def test_long_journal_is_read_at_its_end_and_at_the_start(tmp_path, monkeypatch, is_rotated):
+def test_long_journal_is_read_only_at_its_end_and_around_the_service_start(
+    tmp_path, monkeypatch, is_rotated
+):
     def entry(seconds, message):
         fields = {"__MONOTONIC_TIMESTAMP": f"{seconds}000000", "_SYSTEMD_UNIT": "a.service"}
         return json.dumps(fields | {"MESSAGE": message})

@@ -7,7 +7,7 @@ from tests.corpus.replay import LABELS, replay
 
 
 @pytest.mark.parametrize("name", LABELS)
-def test_recording_has_no_new_miss_and_no_false_alarm(name):
+def test_recorded_host_states_replay_without_a_new_missed_failure_or_a_false_alarm(name):
     outcome = replay(name, LABELS[name])
     assert (outcome.misses, outcome.false_alarms) == ([], [])
 

@@ -84,7 +84,7 @@ def table(*rows):
     row("local peer in a twin", "loss", connected(1883, "127.0.0.1"), isolated=True),
     row("backup", "warning", MQTT, older=True),
 )
-def test_missing_connection_is_lost_only_if_the_service_kept_it_by_itself(
+def test_missing_connection_is_a_loss_only_if_the_service_had_kept_it_open_permanently(
     expected, was, now, options
 ):
     assert outcome(judge(was, now, **options)) == expected
@@ -152,7 +152,9 @@ def test_missing_listener_is_lost_unless_its_port_is_random(expected, was, now, 
     row("job with its file", "warning", WORKER | holding("/srv/a", holder="worker")),
     row("later job", "quiet", {"age": MONTH, "processes": {"tar": {"delay_s": DAY}, "app": {}}}),
 )
-def test_missing_resource_is_lost_on_a_strong_sign_or_two_that_agree(expected, was, now, options):
+def test_missing_service_resource_is_a_loss_given_one_strong_signal_or_two_weak_ones(
+    expected, was, now, options
+):
     assert outcome(judge(was, now, **options)) == expected
 
 
@@ -175,11 +177,11 @@ def test_missing_resource_is_lost_on_a_strong_sign_or_two_that_agree(expected, w
     row("without a restart", "warning", {}, REPEATED, rebooted=False),
     row("twin", "quiet", {}, REPEATED, isolated=True),
 )
-def test_new_error_is_a_loss_only_if_it_persists(expected, was, now, options):
+def test_new_error_in_a_service_log_is_a_loss_only_if_it_persists(expected, was, now, options):
     assert outcome(judge(was, now, **options)) == expected
 
 
-def test_errors_during_the_requests_of_earlier_reads_are_ignored():
+def test_log_errors_caused_by_blackstarts_own_requests_are_ignored():
     before = host({APP: service(**HIGH)})
     report = {APP: service(**HIGH, **logging(DENIED, 70, 80, 90))}
     assert outcome(assess("nas", before, host(report, "second"))) == "loss"
@@ -190,7 +192,9 @@ def test_errors_during_the_requests_of_earlier_reads_are_ignored():
 
 
 @pytest.mark.parametrize(("mount_age", "expected"), [(50, "loss"), (150, "warning")])
-def test_late_mount_agrees_with_a_missing_watch(mount_age, expected):
+def test_missing_inotify_watch_is_a_loss_if_the_service_started_before_its_mount(
+    mount_age, expected
+):
     def mounted(age_s):
         own = {APP: unit(), "mnt-a\\x2db.mount": unit(sub="mounted", age_s=age_s)}
         library = Directory(owner=APP, role="option", path="/mnt/a-b/films")
@@ -209,7 +213,7 @@ def test_lost_connection_is_attributed_to_the_program_that_has_ended():
     assert loss.reason.startswith("app no longer runs worker; as a result")
 
 
-def test_limit_that_cut_off_a_read_is_listed_and_causes_no_loss():
+def test_read_that_was_truncated_at_a_limit_is_listed_and_causes_no_loss():
     result = judge(MQTT, {"gaps": {"connections": "too many"}})
     assert outcome(result) == "quiet"
     assert any("its connections" in line and "too many" in line for line in result.uncompared)
@@ -239,7 +243,9 @@ def test_stored_state_has_no_log_line_and_gives_the_same_verdict():
 
 
 @pytest.mark.parametrize(("earlier_boot", "expected"), [("zeroth", "loss"), ("first", "quiet")])
-def test_history_shows_a_port_to_be_fixed_only_across_a_restart(earlier_boot, expected):
+def test_port_counts_as_fixed_only_if_it_stayed_the_same_across_an_earlier_restart(
+    earlier_boot, expected
+):
     report = {APP: service(**listening("40000/udp"))}
     before = with_history(host(report), host(report, earlier_boot))
     assert outcome(assess("nas", before, host({APP: service()}, "second"))) == expected

@@ -83,22 +83,22 @@ def test_vm_has_booted_only_if_it_shows_its_earlier_signs_of_an_operating_system
     assert fnmatchcase(result, expected), result
 
 
-def test_boot_is_judged_only_if_the_machine_has_restarted():
+def test_guest_boot_is_checked_only_if_the_vm_has_restarted():
     assert outcome(node(vm(BIOS)), node(vm(BIOS))) == "ok"
     assert "not seen" in outcome(node(vm(BIOS)), node(vm(BIOS, process="9@9")))
 
 
-def test_floating_address_may_leave_a_machine():
+def test_vm_that_loses_a_floating_ip_is_not_reported_as_a_failure():
     floating = frozenset(ADDRESS["addresses"])
     assert outcome(node(vm(BOOTED | ADDRESS)), rebooted(vm()), floating=floating) == "ok"
 
 
-def test_machine_that_started_late_may_outlast_the_deadline():
+def test_vm_that_started_late_gets_more_time_to_boot():
     (problem,) = compare(node(vm()), rebooted(vm(INITRAMFS, age_s=30))).pending
     assert problem.due_s == 150
 
 
-def test_agent_that_varies_in_the_baseline_does_not_excuse_a_failed_boot():
+def test_intermittent_guest_agent_in_the_baseline_does_not_excuse_a_failed_boot():
     baseline = without_variation(node(vm(BOOTED | AGENT)), node(vm()))
     assert outcome(baseline, rebooted(vm(BIOS))).startswith("lost")
 
@@ -120,7 +120,7 @@ def test_screen_is_read_only_if_a_boot_seems_to_have_failed(activity, age_s, exp
         ("login", READ_ONLY, ""),
     ],
 )
-def test_picture_is_kept_only_if_it_shows_a_failed_boot(
+def test_guest_screenshot_is_kept_only_if_it_shows_a_failed_boot(
     name, activity, line, tmp_path, monkeypatch
 ):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
@@ -132,12 +132,12 @@ def test_picture_is_kept_only_if_it_shows_a_failed_boot(
     assert kept == ([to_ppm(image)] if line else [])
 
 
-def test_firmware_error_is_kept_until_a_kernel_is_loaded():
+def test_firmware_error_on_the_guest_screen_is_remembered_until_a_kernel_is_loaded():
     previous = showing(PXE, "Boot failed")
     assert with_screen(vm(PXE), Screen(), previous).screen == previous.screen
     assert with_screen(vm(INITRAMFS), Screen(), previous).screen == Screen()
 
 
-def test_truncated_screenshot_shows_nothing():
+def test_truncated_screenshot_yields_no_text():
     image = (SCREENS / "initramfs.png").read_bytes()[:200]
     assert read_screen("pve", vm(), base64.b64encode(zlib.compress(image)).decode()) == Screen()

@@ -52,22 +52,22 @@ BROKEN = state(**nginx("failed"), ports=Ports(listeners={}))
 
 
 @pytest.mark.parametrize(("fields", "expected"), STOPS.values(), ids=STOPS)
-def test_guest_that_does_not_run_is_judged_by_its_cause(fields, expected):
+def test_verdict_for_a_stopped_guest_depends_on_why_it_is_not_running(fields, expected):
     after = rebooted(vm(**{"status": "stopped"} | fields))
     result = outcome(node(vm()), after, allows_stops=True)
     assert fnmatchcase(result, expected), result
 
 
-def test_requested_stop_is_a_loss_in_a_drill():
+def test_guest_that_was_stopped_on_request_is_still_a_loss_in_a_drill():
     assert outcome(node(vm()), rebooted(vm(status="stopped", event=STOP))).startswith("lost")
 
 
-def test_guest_that_waits_for_its_turn_is_pending():
+def test_guest_that_waits_in_the_autostart_queue_is_pending():
     result = outcome(node(vm()), rebooted(vm(status="stopped"), is_starting=True))
     assert fnmatchcase(result, "pending: *its turn*")
 
 
-def test_guest_is_lost_if_its_manager_is_down():
+def test_guest_is_lost_if_the_hypervisors_management_daemon_is_down():
     result = outcome(node(vm()), rebooted(errors={"proxmox": "/etc/pve is not mounted"}))
     assert fnmatchcase(result, "lost: *not mounted | systemctl status pve-cluster.service")
 
@@ -81,7 +81,7 @@ def test_renamed_domain_is_found_by_its_uuid():
     assert outcome(node(vm(uuid="u")), rebooted(vm(id="new", uuid="u"))) == "ok"
 
 
-def test_guests_with_one_name_are_reported_by_id():
+def test_guests_with_the_same_name_are_reported_by_id():
     changes = compare(node(vm(), vm(id="102")), rebooted())
     assert [problem.subject for problem in changes.lost] == ["101", "102"]
 
@@ -100,7 +100,7 @@ def test_guest_is_unproven_if_the_earlier_read_failed():
         assert fnmatchcase(outcome(before, rebooted(container())), "final unread: *timed out*")
 
 
-def test_drill_reports_a_compared_guest_only_under_came_back():
+def test_drill_does_not_report_a_lost_guest_again_as_an_unexpected_difference():
     before, after = (
         good().before.model_copy(update={"undeclared": {"a1/101": Observed(source="", value=word)}})
         for word in ("running", "stopped")
@@ -112,7 +112,7 @@ def test_drill_reports_a_compared_guest_only_under_came_back():
         assert any(change.path == "undeclared/a1/101" for change in differences) is is_reported
 
 
-def test_state_with_only_process_names_is_compared_with_a_new_read():
+def test_guests_in_the_old_state_format_can_be_compared_with_the_new_format():
     before, after = state(**boot(), guests=("virtual machine 101",)), rebooted(vm(), container())
     assert outcome(before, after) == "ok"
     assert "guest web: the earlier state" in compare(before, after).uncompared[-1]
@@ -161,7 +161,7 @@ def test_loss_inside_a_guest_is_tolerated_by_any_of_its_paths(path, is_tolerated
     assert (not result.losses) is is_tolerated
 
 
-def test_container_without_systemd_or_python_has_one_gap_and_its_ports_are_compared():
+def test_container_without_systemd_or_python_is_listed_once_and_its_ports_are_compared():
     gaps = {"units": unknown_fact("", NO_SYSTEMD), "answers": unknown_fact("", NO_PYTHON)}
     serving, broken = (inside.model_copy(update=gaps) for inside in (SERVING, BROKEN))
     before = node(container(), inside=serving)
@@ -176,7 +176,7 @@ def test_ports_of_a_container_without_a_shell_are_compared_from_the_hypervisor()
     assert "no longer listens on port 80/tcp" in outcome(node(before), rebooted(after))
 
 
-def test_guest_that_can_no_longer_be_entered_is_unproven():
+def test_guest_is_unproven_if_commands_can_no_longer_be_run_inside_it():
     after = rebooted(container(not_entered="timed out", read_failed=True))
     assert outcome(node(container(), inside=SERVING), after).startswith("unread")
 

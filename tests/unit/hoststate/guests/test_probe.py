@@ -70,7 +70,7 @@ def kind_of(guest):
     return guest.event and guest.event.kind
 
 
-def test_probe_has_the_syntax_of_python_3_9():
+def test_hypervisor_probe_has_valid_python_3_9_syntax():
     for source in agent_modules(PROBE).values():
         ast.parse(source, feature_version=(3, 9))
 
@@ -98,7 +98,7 @@ def test_proxmox_task_log_explains_a_stopped_guest(pve, tasks, kind):
     assert (guest.status, guest.autostart, kind_of(guest)) == ("stopped", True, kind)
 
 
-def test_proxmox_active_task_is_judged_by_its_own_log(pve):
+def test_status_of_an_active_proxmox_task_is_read_from_its_own_log(pve):
     began = f"{pve.boot + 20:08X}"
     upid = f"UPID:a:000000FB:0007B91C:{began}:qmstart:101:root@pam:"
     pve.write("var/log/pve/tasks/active", f"{upid} 0\n")
@@ -188,7 +188,9 @@ def test_libvirt_machine_is_read_from_its_status_file(root):
         (20, 21, "failed", "failed"),
     ],
 )
-def test_libvirt_log_separates_the_owners_stop_from_the_hosts(root, started, ended, reason, kind):
+def test_libvirt_log_distinguishes_a_manual_guest_stop_from_a_host_shutdown(
+    root, started, ended, reason, kind
+):
     root.write("etc/libvirt/qemu/101.xml")
     log = root.stamp(started, "%F %T.100+0000: starting up libvirt version: 11.3.0\n")
     log += root.stamp(ended, f"%F %T.100+0000: shutting down, reason={reason}\n")

@@ -100,7 +100,7 @@ OTHER_PAGE = warning("with another page", subject="q#page")
     case("a quarter of the size", page(size=1024), page(size=256)),
     case("small page shrinks", page(size=1023), page(size=1)),
 )
-def test_http_answer_is_lost_when_it_fails_moves_or_loses_its_protection(row):
+def test_http_response_is_a_loss_when_it_fails_redirects_or_no_longer_needs_a_login(row):
     row.check()
 
 
@@ -133,7 +133,7 @@ DEFAULT_SITE = page(key="r", digest="b", ask={"name": "b.lan", "path": "/"})
         OTHER_PAGE,
     ),
 )
-def test_site_that_shows_the_page_of_another_is_lost(row):
+def test_virtual_host_that_serves_the_page_of_another_is_a_loss(row):
     row.check()
 
 
@@ -209,7 +209,7 @@ NEXT = page(key="next")
         isolated=True,
     ),
 )
-def test_answer_is_not_compared_when_a_difference_would_prove_nothing(row):
+def test_service_response_is_not_compared_when_a_difference_would_be_inconclusive(row):
     row.check()
 
 
@@ -292,7 +292,7 @@ def test_share_is_lost_when_it_is_gone_or_read_only(row):
         (Answer(status=404, final=404, page="a default page"), "404 with a default page"),
     ],
 )
-def test_answer_is_described_with_the_error_behind_its_redirect(answer, text):
+def test_http_response_description_includes_the_error_at_its_redirect_target(answer, text):
     assert describe_answer(answer) == text
 
 
@@ -322,5 +322,5 @@ def test_certificate_is_summarised_by_names_validity_and_issuer(issuer, days, na
     assert (found.names, found.valid, found.self_signed) == expected
 
 
-def test_answer_with_a_damaged_certificate_is_kept_without_it():
+def test_https_response_is_recorded_without_its_certificate_if_that_is_malformed():
     assert parse_answer({"status": 200, "der": "AAAA"}) == Answer(status=200)

@@ -211,7 +211,7 @@ SMALL = {"sqlite": {"a.db": 1}}
     case("moved with its files", has(9, file_system="xfs"), has(9, path="/b", file_system="zfs")),
     case("scratch directory left", has(uncounted="scratch"), has(unused=True, writable=False)),
 )
-def test_directory_is_compared_with_the_one_that_replaces_it(row):
+def test_moved_data_directory_is_compared_with_its_replacement(row):
     row.check()
 
 
@@ -309,7 +309,7 @@ BENEATH = "it started before /srv was mounted...order app.service after...After=
     ),
     case("file system unknown now", has(file_system="xfs"), has()),
 )
-def test_path_is_lost_when_its_owner_cannot_use_it_or_sees_something_else(row):
+def test_path_is_lost_when_its_service_cannot_access_it_or_sees_different_content(row):
     row.check()
 
 

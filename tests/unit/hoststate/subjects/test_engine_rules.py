@@ -44,7 +44,7 @@ def test_docker_rule_is_expected_only_while_its_container_runs(rule):
     assert loss.fix == "systemctl restart docker.service"
 
 
-def test_owners_rule_of_the_same_form_must_come_back():
+def test_missing_user_firewall_rule_is_a_loss_even_if_it_resembles_a_docker_rule():
     assert lost_parts(raw(wiki(), LOOPBACK.replace("3000", "3001")), raw({})) == ["firewall"]
 
 
@@ -54,7 +54,7 @@ def test_docker_rule_is_recognised_on_a_host_without_python():
     assert lost_parts(before, state(containers={}, **rules(table="raw"))) == ["containers"]
 
 
-def test_masquerading_of_a_named_bridge_goes_with_its_network():
+def test_masquerade_rule_of_a_docker_bridge_is_not_expected_once_its_network_is_removed():
     network = ("iptables:", "*filter", "-A FORWARD -o apps0 -j DOCKER")
     masquerade = ("*nat", "-A POSTROUTING -s 172.20.0.0/16 ! -o apps0 -j MASQUERADE")
     before = state(firewall=parse_firewall(network + masquerade))
@@ -70,7 +70,7 @@ def test_podman_nat_and_forwarding_are_expected_only_for_roots_containers(engine
     assert lost_parts(podman(engines, "1", NETAVARK), podman(engines, "0")) == parts
 
 
-def test_router_that_once_ran_podman_must_still_forward():
+def test_router_must_keep_ip_forwarding_even_if_its_podman_containers_are_gone():
     own = "-A POSTROUTING -o eth0 -j MASQUERADE"
     assert lost_parts(podman({}, "1", NETAVARK, own), podman({}, "0", own)) == ["sysctls"]
 
@@ -79,7 +79,7 @@ def test_router_that_once_ran_podman_must_still_forward():
     ("program", "count"),
     [("pasta", 1), ("rootlessport", 1), ("slirp4netns", 1), ("conmon", 0), ("docker-proxy", 0)],
 )
-def test_input_filter_applies_only_to_rootless_published_ports(program, count):
+def test_input_chain_rule_blocks_a_published_container_port_only_if_it_is_rootless(program, count):
     ports = {"ports": Ports(listeners={"80/tcp": Listener(program=program, addresses=("::",))})}
     blocked = rules("-A INPUT -p tcp -m tcp --dport 80 -j DROP")
     assert len(lost_parts(state(**rules() | ports), state(**blocked | ports))) == count

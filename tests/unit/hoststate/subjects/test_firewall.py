@@ -46,7 +46,7 @@ iptables:
 COMMIT"""
 
 
-def test_only_the_owners_rules_are_recorded_and_each_of_them_once():
+def test_only_user_defined_firewall_rules_are_recorded_and_without_duplicates():
     found = parse_firewall(("stray", *NFT.splitlines()))
     assert found.chains == {
         "inet own input": ("hook input policy drop", "tcp dport 22 accept"),

@@ -23,7 +23,7 @@ from tests.unit.hoststate.subjects.cases import case, counted, lost, parse, tabl
         ({"deprecated": True, "dynamic": True}, False),
     ],
 )
-def test_only_lasting_global_addresses_are_recorded(fields, is_recorded):
+def test_only_stable_global_ip_addresses_are_recorded(fields, is_recorded):
     entry = {"local": "2001:db8::1", "prefixlen": 64, "scope": "global"} | fields
     found = parse(ADDRESSES, json.dumps([{"ifname": "eth0", "addr_info": [entry, {}]}]))
     assert [*found] == ["2001:db8::1/64"] * is_recorded
@@ -77,7 +77,7 @@ MISSING, NEW = lost("is missing"), warning("is new")
     case("static IPv6 in a twin", static(V6), static(), MISSING, isolated=True),
     case("lease in a twin", leased(A), leased(), MISSING, isolated=True),
 )
-def test_address_is_lost_unless_it_floats_or_the_provider_replaced_it(row):
+def test_missing_ip_address_is_a_loss_unless_it_is_floating_or_the_isp_replaced_it(row):
     row.check()
 
 
@@ -103,7 +103,7 @@ def test_only_configured_and_default_routes_are_recorded(route, expected):
     assert parse(ROUTES, routes, "", "", "") == expected
 
 
-def test_policy_rules_are_recorded_without_the_kernels_own():
+def test_routing_policy_rules_are_recorded_without_the_kernel_defaults():
     rules = [{"priority": it, "table": it, "not": None} for it in (0, 1, 32765, 32766, 32767)]
     found = parse(ROUTES, "", "", json.dumps(rules), json.dumps(rules[:2]))
     assert [*found] == [
@@ -138,7 +138,7 @@ VIA_A, VIA_B = routes("default via a"), routes("default via b")
     case("advertised in a twin", routes(IPV6_DEFAULT), routes(), isolated=True),
     case("configured in a twin", VIA_A, routes(), MISSING, isolated=True),
 )
-def test_route_is_lost_unless_a_lease_or_a_ban_made_it(row):
+def test_missing_route_is_a_loss_unless_it_came_from_dhcp_or_an_ip_ban(row):
     row.check()
 
 
@@ -169,7 +169,7 @@ PROXY, ALL6 = "net/ipv4/conf/eth0/proxy_arp", "net/ipv6/conf/all/forwarding"
     ),
     case("IPv6", sysctls("1", ALL6), sysctls("0", ALL6), lost()),
 )
-def test_sysctl_that_returns_to_its_default_is_lost_once(row):
+def test_sysctl_that_reverts_to_its_default_is_reported_as_a_single_loss(row):
     row.check()
 
 
@@ -210,6 +210,6 @@ def test_wireguard_peer_is_lost_when_it_can_no_longer_connect(row):
     row.check()
 
 
-def test_only_lasting_addresses_and_wireguard_peers_are_counted():
+def test_only_stable_addresses_and_wireguard_peers_are_counted_in_the_summary():
     parts = static(A, name="veth1") | wg(a="1", key="a", port="1", a_preshared="x")
     assert counted(**parts) == {"WireGuard peer": 1}

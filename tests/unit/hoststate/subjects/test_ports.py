@@ -185,7 +185,9 @@ def test_port_is_lost_when_it_listens_on_other_addresses(row):
 
 
 @pytest.mark.parametrize(("file", "is_lasting"), [("static", False), ("enabled", True)])
-def test_network_port_of_a_dbus_service_lasts_only_if_the_service_is_enabled(file, is_lasting):
+def test_port_of_a_dbus_service_is_expected_after_a_boot_only_if_the_service_is_enabled(
+    file, is_lasting
+):
     ports = Ports(listeners={"27500/tcp": Listener(program="passimd", unit="passim.service")})
     host = state(ports=ports, **units({"passim.service": unit(file=file, type="dbus")}))
     assert bool(lasting_listeners(host)) is is_lasting

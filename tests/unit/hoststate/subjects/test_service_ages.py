@@ -32,7 +32,7 @@ STABLE = host("1", 90_000, age_s=90_000)
     ],
     ids=["clock set forward", "suspended", "clock set back"],
 )
-def test_ages_do_not_depend_on_the_wall_clock_at_boot(started, ticks):
+def test_service_uptimes_do_not_depend_on_the_wall_clock_at_boot(started, ticks):
     text = f"""Now={NOON}\nTicks={ticks}\nSystemState=starting
 UserspaceTimestamp=Thu 1970-01-01 00:00:04 UTC\nUserspaceTimestampMonotonic=4000000
 
@@ -52,12 +52,14 @@ ActiveEnterTimestamp=Tue {started} UTC\nActiveEnterTimestampMonotonic=20000000""
         (80_000, 6, 500, "healthy"),
     ],
 )
-def test_restarted_service_must_outlast_its_earlier_runs(uptime_s, restarts, age_s, result):
+def test_restarted_service_is_healthy_only_once_it_has_run_longer_than_before_its_crashes(
+    uptime_s, restarts, age_s, result
+):
     changes = compare(STABLE, host("2", uptime_s, restarts=restarts, age_s=age_s))
     assert ("loop" if changes.lost else "pending" if changes.pending else "healthy") == result
 
 
-def test_service_that_always_restarted_regularly_is_neither_a_loop_nor_held():
+def test_service_that_always_restarted_regularly_is_neither_a_restart_loop_nor_awaited():
     before = host("1", 90_000, restarts=900, age_s=50)
     changes = compare(before, host("2", 950, restarts=9, age_s=50))
     assert (changes.lost, changes.pending, changes.ages) == ((), (), {})
@@ -72,7 +74,7 @@ def test_service_that_always_restarted_regularly_is_neither_a_loop_nor_held():
         ({"skipped": True}, True),
     ],
 )
-def test_inactive_unit_is_final_only_if_nothing_is_left_to_start_it(fields, is_final):
+def test_inactive_unit_is_a_permanent_loss_only_if_nothing_can_still_start_it(fields, is_final):
     assert [loss.final for loss in compare(STABLE, host("2", 20, **DEAD, **fields)).lost] == [
         is_final
     ]
@@ -82,7 +84,9 @@ def test_inactive_unit_is_final_only_if_nothing_is_left_to_start_it(fields, is_f
     ("target", "local", "losses"),
     [("network-online", False, 0), ("network-online", True, 1), ("multi-user", False, 1)],
 )
-def test_packaged_boot_job_that_no_service_requests_is_not_lost(target, local, losses):
+def test_packaged_oneshot_unit_that_no_service_requires_is_not_reported_as_lost(
+    target, local, losses
+):
     before = host("1", 900, sub="exited", wanted_by=(f"{target}.target",), local=local)
     assert len(compare(before, host("2", 20, **DEAD)).lost) == losses
 
@@ -96,7 +100,7 @@ def docker(status="running", health="", attached=False, policy="no", project="",
 @pytest.mark.parametrize(
     ("fields", "losses"), [({}, 0), ({"project": "home"}, 1), ({"policy": "always"}, 1)]
 )
-def test_attached_container_must_come_back_if_it_is_a_service(fields, losses):
+def test_stopped_foreground_container_is_a_loss_only_if_it_ran_as_a_service(fields, losses):
     before, after = (docker(status, attached=True, **fields) for status in ("running", "exited"))
     assert len(compare(before, after).lost) == losses
 
@@ -117,7 +121,7 @@ def test_health_check_time_is_read_in_the_time_zone_of_the_daemon():
     assert after.containers.value["app"].first_check_s == 300
 
 
-def test_fix_for_a_unit_that_only_a_disabled_one_starts_enables_that_one():
+def test_fix_enables_the_disabled_unit_that_would_have_started_the_lost_unit():
     parent = Unit(active="active", sub="exited", file="disabled")
     child = Unit(active="active", sub="running", file="enabled-runtime", wanted_by=("db.service",))
     before = Units(state="running", units={"db.service": parent, "db@main.service": child})

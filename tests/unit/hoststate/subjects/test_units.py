@@ -336,5 +336,7 @@ def docker(**fields):
         ("a.service", app(file="disabled"), False),
     ],
 )
-def test_only_jobs_sessions_and_on_demand_owners_may_be_stopped(owner, parts, expected):
+def test_only_jobs_login_sessions_and_on_demand_services_may_be_stopped_without_a_loss(
+    owner, parts, expected
+):
     assert may_be_stopped(state(**parts), owner) is expected

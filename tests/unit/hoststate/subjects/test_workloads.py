@@ -6,11 +6,11 @@ from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import parse
 
 
-def test_daemonset_that_wants_fewer_pods_has_lost_a_node():
+def test_daemonset_with_fewer_desired_pods_is_reported_as_having_lost_a_node():
     before, after = (state(workloads={"a/daemonset/b": (pods, pods)}) for pods in (3, 2))
     (problem,) = compare(before, after).lost
     assert problem.fix == "kubectl get nodes"
 
 
-def test_container_with_a_monitor_in_the_foreground_is_listed():
+def test_lxc_container_started_in_the_foreground_is_listed_as_a_guest():
     assert parse(GUESTS, "lxc-start -F -n 200") == ("container 200",)

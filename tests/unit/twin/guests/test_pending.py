@@ -30,7 +30,7 @@ def pending(saved, running):
         (PASSTHROUGH, SKYLAKE.format("full", ""), False),
     ],
 )
-def test_processor_is_pending_only_with_a_new_model_or_feature(saved, running, is_new):
+def test_libvirt_cpu_change_is_pending_only_with_a_new_model_or_feature(saved, running, is_new):
     assert pending(domain(more=saved), domain(more=running)) == ("<cpu>",) * is_new
 
 
@@ -46,7 +46,9 @@ def test_processor_is_pending_only_with_a_new_model_or_feature(saved, running, i
         (disk("/srv/new.raw"), "", ()),
     ],
 )
-def test_device_is_pending_only_if_no_twin_applies_it_and_it_does_not_run(saved, running, names):
+def test_new_libvirt_device_is_pending_only_if_it_is_neither_running_nor_tested_by_a_twin(
+    saved, running, names
+):
     assert pending(domain(saved), domain(running)) == names
 
 
@@ -57,6 +59,6 @@ def test_device_is_pending_only_if_no_twin_applies_it_and_it_does_not_run(saved,
         ("cpu: host\nmemory: 128\nballoon: 0\ndelete: hostpci0", ()),
     ],
 )
-def test_only_pending_changes_of_proxmox_that_need_the_host_count(changes, keys):
+def test_pending_proxmox_changes_are_listed_only_if_they_depend_on_host_hardware(changes, keys):
     text = f"{config(cpu='EPYC', hostpci0='01:00')}\n[PENDING]\n{changes}"
     assert survey.parse(["@@ proxmox 100", text], []).vms[0].pending == keys
