@@ -25,10 +25,10 @@ INTEGRATION = (
     "tests/simulation/test_kill_sweep.py",
     # A browser, and Allure on Node.js
     "tests/unit/reports/test_browser.py",
-    "tests/unit/reports/test_report.py::test_report_of_drills_alone",
-    "tests/unit/reports/test_report.py::test_rendering_again_counts_once_and_a_new_drill_counts",
-    "tests/unit/reports/test_report.py::test_live_results_and_a_drill_that_died_in_the_same_run",
-    "tests/unit/reports/test_report.py::test_command_line_says_where_and_how",
+    "tests/unit/reports/test_report.py::test_report_is_rendered_from_drill_journals_without_allure_results",
+    "tests/unit/reports/test_report.py::test_rendering_the_report_again_counts_each_drill_once",
+    "tests/unit/reports/test_report.py::test_report_combines_live_results_with_a_crashed_drill_of_the_same_run",
+    "tests/unit/reports/test_report.py::test_report_command_prints_the_location_of_the_report_and_how_to_open_it",
     # An installed package, pip and apt
     "tests/unit/project/test_wheel.py",
     "tests/unit/runtime/test_installation.py::test_the_printed_command_installs_with_pip_and_without",

@@ -23,7 +23,7 @@ def nas(up: None) -> Iterator[None]:
     on("nas1", "nft delete table inet blackstart_test 2>/dev/null || true")
 
 
-def test_a_dropped_port_is_put_back(nas: None) -> None:
+def test_undo_removes_the_firewall_rule_that_blocked_a_port(nas: None) -> None:
     (undo,) = STEP.undo()
     assert holds(STEP.possible())
     on("nas1", STEP.command())

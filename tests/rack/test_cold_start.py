@@ -34,7 +34,7 @@ def room(tmp_path: Path) -> Iterator[DrillRoom]:
     rack("reset", timeout=RESET_S)
 
 
-def test_one_controller_that_swallows_its_command_is_named(room: DrillRoom) -> None:
+def test_cold_start_names_the_bmc_that_ignored_its_power_command(room: DrillRoom) -> None:
     swallow_next_power_command("nas1")
     told = room.run("test_cold_start", PVE.site, file=FILE)
     assert (told.exit_code, told.summary["verdict"]) == (3, "unproven")
@@ -49,7 +49,9 @@ def powers() -> set[str]:
     return {machine["power"] for machine in status()["machines"].values()}
 
 
-def test_killed_in_the_dark_every_machine_comes_back_without_the_harness(room: DrillRoom) -> None:
+def test_machines_power_on_again_if_blackstart_is_killed_during_a_cold_start(
+    room: DrillRoom,
+) -> None:
     names = [machine.name for machine in PVE.machines]
     before = {name: boot_id(name) for name in names}
     with room.under_way(f"scenarios/{FILE}"):

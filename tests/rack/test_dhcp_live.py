@@ -21,7 +21,7 @@ ACTIVE = "\n  binding state active;"
 pytestmark = pytest.mark.usefixtures("inside")
 
 
-def test_exactly_one_server_offers() -> None:
+def test_exactly_one_dhcp_server_makes_an_offer_on_the_rack() -> None:
     found = DhcpOffers().look(BRIDGE)
     assert (found.error, found.value) == (None, (str(SERVER),))
 
@@ -32,7 +32,7 @@ def recorded(address: IPv4Address) -> str:
     return "lease " + on("maas", script).rpartition("lease ")[2]
 
 
-def test_a_lease_is_taken_kept_and_given_back() -> None:
+def test_dhcp_lease_is_acquired_renewed_and_released() -> None:
     client = DhcpClient(Wire(BRIDGE))
 
     async def through() -> tuple[Lease, Lease, str]:
@@ -54,7 +54,7 @@ def test_a_lease_is_taken_kept_and_given_back() -> None:
     eventually(lambda: ACTIVE not in recorded(taken.address), ANSWER_S)
 
 
-def test_what_a_drill_tries_is_given_and_leaves_nothing() -> None:
+def test_dhcp_lease_test_gets_a_pool_address_and_leaves_no_active_lease() -> None:
     found = DhcpLeases().test_lease_cycle(BRIDGE, SERVER)
     assert found.error is None
     assert found.value is not None
@@ -65,12 +65,12 @@ def test_what_a_drill_tries_is_given_and_leaves_nothing() -> None:
     eventually(lambda: ACTIVE not in recorded(address), ANSWER_S)
 
 
-def test_who_does_not_serve_gives_nothing() -> None:
+def test_dhcp_lease_test_reports_no_offer_from_an_address_without_a_server() -> None:
     found = DhcpLeases(answer_s=3.0).test_lease_cycle(BRIDGE, SERVER + 1)
     assert found.value is not None
     assert found.value.refused == "made no DHCP offer within 3 s"
 
 
-def test_the_clients_port_is_open_to_who_is_not_root() -> None:
+def test_unprivileged_user_can_bind_the_dhcp_client_port_in_the_rack() -> None:
     setting = "/proc/sys/net/ipv4/ip_unprivileged_port_start"
     assert rack("exec", "--", "cat", setting).stdout.strip() == "68"

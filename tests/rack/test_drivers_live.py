@@ -51,7 +51,7 @@ def missing(facts: SiteFacts) -> list[str]:
     return found + (list(unknown("cluster", facts.cluster)) if facts.cluster else ["no cluster"])
 
 
-def test_a_healthy_rack_is_known_to_the_last_fact(site: Site) -> None:
+def test_drivers_read_every_fact_of_a_healthy_rack(site: Site) -> None:
     began = time.monotonic()
     facts = site.facts()
     print(f"snapshot in {time.monotonic() - began:.1f} s")
@@ -83,7 +83,7 @@ def test_a_healthy_rack_is_known_to_the_last_fact(site: Site) -> None:
     assert (facts.cluster.votes.value, facts.cluster.quorum.value) == (3, 2)
 
 
-def test_a_second_snapshot_costs_no_login(site: Site) -> None:
+def test_second_read_of_the_facts_needs_no_new_ssh_login(site: Site) -> None:
     site.facts()
     logins = "journalctl -b -q -u ssh --no-pager | grep -c 'Accepted publickey'"
     before = site.runner.run("pve1", logins, timeout_s=COMMAND_S).stdout
@@ -91,21 +91,21 @@ def test_a_second_snapshot_costs_no_login(site: Site) -> None:
     assert site.runner.run("pve1", logins, timeout_s=COMMAND_S).stdout == before
 
 
-def test_testinfra_speaks_to_a_machine(site: Site) -> None:
+def test_testinfra_runs_commands_on_a_rack_machine(site: Site) -> None:
     host = as_testinfra(site.runner, "pve1")
     assert host.service("ssh").is_running
     assert host.file("/srv/local").is_directory
     assert host.mount_point("/srv/local").filesystem == "ext4"
 
 
-def test_a_command_that_hangs_is_bounded_on_the_machine(site: Site) -> None:
+def test_hung_remote_command_is_killed_on_the_machine_after_its_timeout(site: Site) -> None:
     with pytest.raises(TimedOut):
         site.runner.run("nas1", "sleep 543.21", timeout_s=3)
     gone = site.runner.run("nas1", "pgrep -f '[s]leep 543.21'", timeout_s=COMMAND_S)
     assert gone.exit_code == 1
 
 
-def test_an_impostors_host_key_is_refused(secrets: Path, tmp_path: Path) -> None:
+def test_wrong_ssh_host_key_is_rejected(secrets: Path, tmp_path: Path) -> None:
     known = (secrets / "known_hosts").read_text().splitlines()
     keys = {line.split()[0].split(",")[0]: line.split()[1:3] for line in known}
     (tmp_path / "known_hosts").write_text(f"10.77.0.11 {' '.join(keys['pve2'])}\n")
@@ -115,7 +115,7 @@ def test_an_impostors_host_key_is_refused(secrets: Path, tmp_path: Path) -> None
         runner.run("pve1", "true", timeout_s=COMMAND_S)
 
 
-def test_a_token_that_sees_nothing_proves_nothing(site: Site, secrets: Path) -> None:
+def test_invalid_api_token_leaves_guest_status_unknown(site: Site, secrets: Path) -> None:
     token = (secrets / "pve-api-token").read_text()
     wrong = parse_token(token.replace("!drill=", "!nobody="))
     nodes = {name: str(node.address) for name, node in site.inventory.nodes.items() if node.api}
@@ -127,19 +127,19 @@ def test_a_token_that_sees_nothing_proves_nothing(site: Site, secrets: Path) -> 
         assert "401" in str(guest.status.error)
 
 
-def test_management_controllers_tell_the_power(site: Site) -> None:
+def test_bmcs_report_the_power_state_of_the_machines(site: Site) -> None:
     for name in site.inventory.nodes:
         assert site.power.supports(name)
         assert site.power.state(name) == "on"
         assert site.power.restore_policy(name) in ("AlwaysOn", "AlwaysOff", "LastState")
 
 
-def test_a_name_nobody_knows_is_answered(site: Site) -> None:
+def test_dns_query_for_an_unknown_name_returns_nxdomain(site: Site) -> None:
     seen = site.names.ask("10.77.0.53", "nobody.rack.test")
     assert (seen.value, seen.source[-8:]) == ((), "NXDOMAIN")
 
 
-def test_a_guest_is_stopped_and_started_by_tasks(site: Site) -> None:
+def test_guest_is_stopped_and_started_through_proxmox_tasks(site: Site) -> None:
     guests = site.guests
     assert isinstance(guests.control, ProxmoxGuests)
     assert guests.stop("app1", timeout_s=60) == "OK"
@@ -157,7 +157,7 @@ def test_a_guest_is_stopped_and_started_by_tasks(site: Site) -> None:
         guests.start("app1", timeout_s=60)
 
 
-def test_a_dead_nas_is_told_and_holds_nobody_up(site: Site) -> None:
+def test_unreachable_nas_is_reported_without_delaying_other_reads(site: Site) -> None:
     """pve1 loses its way to the NAS: its NFS mounts really hang, and the snapshot does not."""
     way = f"ip route {{}} blackhole {NAS}/32"
 

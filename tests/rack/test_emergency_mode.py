@@ -33,7 +33,9 @@ def room(tmp_path: Path) -> Iterator[DrillRoom]:
 
 
 @pytest.mark.timeout(2 * BOUND_S)
-def test_the_drill_ends_with_the_consoles_line_and_the_machine_is_back(room: DrillRoom) -> None:
+def test_drill_quotes_the_emergency_mode_console_line_and_recovers_the_machine(
+    room: DrillRoom,
+) -> None:
     on("pve1", STOPS_WITHOUT_NAS)
     before = on("pve1", "ls /etc/systemd/system /var/lib/blackstart 2>/dev/null; true")
     told = room.run("test_nas_is_away_while_a_client_boots", "nas1", file="test_nas_outage.py")

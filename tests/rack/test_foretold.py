@@ -171,7 +171,9 @@ def heard(network: socket.socket) -> set[str]:
 
 
 @pytest.mark.parametrize("name", DRIFTS)
-def test_a_cold_start_ends_as_rehearsed(room: DrillRoom, network: socket.socket, name: str) -> None:
+def test_real_cold_start_has_the_outcome_that_the_rehearsal_predicted(
+    room: DrillRoom, network: socket.socket, name: str
+) -> None:
     inventory, drifts = load(INVENTORY), DRIFTS[name]
     for guest, (_, line) in drifts.items():
         on(guest, f"cd / && {line} && sync")
@@ -191,5 +193,5 @@ def test_a_cold_start_ends_as_rehearsed(room: DrillRoom, network: socket.socket,
     assert heard(network) == sending, "the guests themselves are heard, unlike their copies"
 
 
-def test_they_are_ten() -> None:
+def test_rehearsal_prediction_cases_cover_ten_misconfigurations() -> None:
     assert sum(map(len, DRIFTS.values())) == 10

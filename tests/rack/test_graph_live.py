@@ -62,14 +62,14 @@ def graph(name: str) -> tuple[Typed, dict[str, Any], str]:
     return done, json.loads(data.read_text("utf-8")), svg.read_text("utf-8")
 
 
-def test_a_healthy_rack_waits_for_nothing_of_its_own(as_new: None) -> None:
+def test_boot_graph_of_a_healthy_rack_has_no_cycle(as_new: None) -> None:
     done, told, svg = graph("healthy")
     assert (done.code, told["decision"], told["cycles"]) == (0, "go", [])
     assert "waits for itself" in svg, "the legend: texts of the picture are in it as comments"
     assert not [item["id"] for item in told["parts"] if item["id"].startswith("name/")]
 
 
-def test_nfs_by_name_is_a_cycle_with_its_two_lines(drifted: None) -> None:
+def test_nfs_mount_by_hostname_is_reported_as_a_boot_cycle_with_evidence(drifted: None) -> None:
     done, told, svg = graph("nfs-by-name")
     assert (done.code, told["decision"]) == (1, "no-go")
     for host in ("pve1", "pve2"):

@@ -67,20 +67,20 @@ def transient(host: str, unit: str, command: str) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("host", ["pve2", "nas1"])
-def test_a_held_package_lock_is_seen(request_: Request, host: str) -> None:
+def test_drill_guard_detects_a_held_package_manager_lock(request_: Request, host: str) -> None:
     with transient(host, "test-upgrade", HOLD):
         eventually(lambda: f"{host}: /var/lib/dpkg/lock is locked" in refusal("busy", request_), 20)
     assert refusal("busy", request_) == ""
 
 
-def test_a_backup_on_the_nas_is_seen(request_: Request) -> None:
+def test_drill_guard_detects_a_running_backup_on_the_nas(request_: Request) -> None:
     on("nas1", "install -m 755 /bin/sleep /root/restic")
     with transient("nas1", "test-backup", "/root/restic 300"):
         eventually(lambda: "nas1: restic is running" in refusal("busy", request_), 20)
     on("nas1", "rm /root/restic")
 
 
-def test_a_locked_guest_is_seen(site: Site, tmp_path: Path) -> None:
+def test_drill_guard_detects_a_locked_guest(site: Site, tmp_path: Path) -> None:
     docker1 = next(guest for guest in PVE.guests if guest.name == "docker1")
     conf = f"/etc/pve/qemu-server/{docker1.vmid}.conf"
     on("pve1", f"cp {conf} /root/kept.conf; echo 'lock: backup' >>{conf}")
@@ -92,7 +92,7 @@ def test_a_locked_guest_is_seen(site: Site, tmp_path: Path) -> None:
     assert f"guest docker1 is locked (backup); to unlock it, run {unlock}" in said
 
 
-def test_a_store_that_is_gone_is_seen(request_: Request) -> None:
+def test_drill_guard_detects_missing_storage(request_: Request) -> None:
     on("pve2", "umount -l /mnt/nas/vms")
     try:
         eventually(
@@ -103,7 +103,7 @@ def test_a_store_that_is_gone_is_seen(request_: Request) -> None:
     eventually(lambda: refusal("storage", request_) == "", 60)
 
 
-def test_old_backups_are_seen(request_: Request) -> None:
+def test_drill_guard_detects_outdated_backups(request_: Request) -> None:
     on("nas1", "find /export/backups/etc-pve -type f -exec touch -d '9 days ago' {} +")
     try:
         assert "days old (limit: 8.0)" in refusal("etc-pve-backup", request_)
@@ -112,7 +112,7 @@ def test_old_backups_are_seen(request_: Request) -> None:
     assert refusal("etc-pve-backup", request_) == ""
 
 
-def test_notes_for_a_person_have_what_leads_back_and_nothing_private(site: Site) -> None:
+def test_rescue_notes_have_guest_network_and_mount_configuration_but_no_secrets(site: Site) -> None:
     home = enter.rack_home()
     assert home is not None
     vmids = tuple(str(guest.vmid) for guest in PVE.guests if guest.node == "pve1")

@@ -61,7 +61,7 @@ def replay(replays: Replays) -> Iterator[Replay]:
         yield replay
 
 
-def test_it_was_foreseen_and_happened_and_was_mended(
+def test_replayed_incident_is_predicted_by_checks_fails_its_drill_and_passes_once_fixed(
     case: Case, replays: Replays, replay: Replay, request: pytest.FixtureRequest
 ) -> None:
     """Named checks red before, named promises broken by the drill, all green after the fix."""

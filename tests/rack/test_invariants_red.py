@@ -73,7 +73,7 @@ def assert_red(told: Told, named: Named, *said: str, also: Iterable[Named] = ())
     assert f"{named[0]} [{named[1]}]" in told.allure["statusDetails"]["message"]
 
 
-def test_a_guest_that_is_not_started_at_boot(room: DrillRoom) -> None:
+def test_reboot_drill_fails_for_a_guest_with_onboot_off(room: DrillRoom) -> None:
     vmid = guest("k3s1").vmid
     on("pve1", f"qm set {vmid} --onboot 0 && qm config {vmid} | grep -x 'onboot: 0'")
     told = room.run("test_node_reboot", "pve1")
@@ -86,7 +86,9 @@ def test_a_guest_that_is_not_started_at_boot(room: DrillRoom) -> None:
     )
 
 
-def test_a_removed_reservation_moves_a_guest(room: DrillRoom, inventory: Inventory) -> None:
+def test_drill_fails_when_a_removed_dhcp_reservation_changes_a_guest_address(
+    room: DrillRoom, inventory: Inventory
+) -> None:
     """A dynamic host entry keeps its address until the server starts: with its own hypervisor.
 
     It has its lease meanwhile, so that nobody notices (outage of July 2025).
@@ -108,7 +110,7 @@ def test_a_removed_reservation_moves_a_guest(room: DrillRoom, inventory: Invento
     )
 
 
-def test_a_container_without_a_restart_policy(room: DrillRoom) -> None:
+def test_drill_fails_for_a_container_without_a_restart_policy(room: DrillRoom) -> None:
     """The redeployment at boot leaves containers that exist to their restart policy."""
     on(
         "docker1",
@@ -128,7 +130,9 @@ def test_a_container_without_a_restart_policy(room: DrillRoom) -> None:
     )
 
 
-def test_a_zone_that_its_server_refuses(room: DrillRoom, inventory: Inventory) -> None:
+def test_drill_fails_when_the_dns_server_cannot_load_its_zone(
+    room: DrillRoom, inventory: Inventory
+) -> None:
     """A broken line in the file of the zone: the server that runs has the zone in memory."""
     on(
         "maas",
@@ -150,7 +154,7 @@ def test_a_zone_that_its_server_refuses(room: DrillRoom, inventory: Inventory) -
     )
 
 
-def test_a_volume_that_is_wiped_at_boot(room: DrillRoom) -> None:
+def test_drill_fails_when_a_volume_is_wiped_at_boot(room: DrillRoom) -> None:
     on(
         "docker1",
         """set -eu
@@ -178,7 +182,7 @@ END
     )
 
 
-def test_a_service_that_is_not_enabled(room: DrillRoom) -> None:
+def test_drill_fails_for_a_service_that_is_not_enabled(room: DrillRoom) -> None:
     """It was started by hand and runs; its guest boots without it."""
     on("app1", "systemctl disable app.service && systemctl is-active app.service")
     told = room.run("test_node_reboot", "pve2", {"services/app": SOON})
@@ -203,7 +207,7 @@ def swallow_next_power_command(machine: str) -> None:
         answer.raise_for_status()
 
 
-def test_a_power_cut_that_did_not_happen_proves_nothing(room: DrillRoom) -> None:
+def test_drill_is_unproven_when_the_power_cut_did_not_happen(room: DrillRoom) -> None:
     swallow_next_power_command("pve2")
     told = room.run("test_power_cut", "pve2")
     assert told.exit_code == 3

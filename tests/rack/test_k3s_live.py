@@ -60,7 +60,7 @@ def known(facts: K3sFacts | None) -> K3sFacts:
     return facts
 
 
-def test_every_node_is_ready_at_its_address_and_every_server(site: Site) -> None:
+def test_all_k3s_nodes_and_api_servers_are_ready_at_their_declared_addresses(site: Site) -> None:
     k3s = known(site.facts().k3s)
     assert k3s.version.value == "v1.33.6+k3s1"
     nodes = {node.name: (node.ready, node.addresses) for node in k3s.nodes.value or ()}
@@ -71,7 +71,7 @@ def test_every_node_is_ready_at_its_address_and_every_server(site: Site) -> None
         assert str(guest.address) in (server.carried.value or ())
 
 
-def test_a_token_without_the_right_sees_no_nodes(secrets: Path) -> None:
+def test_k3s_token_without_permission_cannot_list_nodes(secrets: Path) -> None:
     blind = servers(secrets, "k3s-blind-token")
     assert blind.failing("k3s1") == ()
     with pytest.raises(Rejected, match="403 nodes is forbidden"):
@@ -79,7 +79,7 @@ def test_a_token_without_the_right_sees_no_nodes(secrets: Path) -> None:
     blind.close()
 
 
-def test_without_quorum_nothing_is_read(site: Site, api: K3sServers) -> None:
+def test_k3s_nodes_cannot_be_read_without_quorum(site: Site, api: K3sServers) -> None:
     for name in ("k3s2", "k3s3"):
         on(name, "systemctl stop k3s")
     try:
@@ -94,7 +94,7 @@ def test_without_quorum_nothing_is_read(site: Site, api: K3sServers) -> None:
     eventually(lambda: seen_ready(api), CONVERGES_S)
 
 
-def test_a_node_that_moves_is_lost_and_may_not_start_there(api: K3sServers) -> None:
+def test_k3s_node_with_a_changed_address_is_not_ready_and_cannot_restart(api: K3sServers) -> None:
     """The outage of July 2025: the lease is another one, and its k3s starts again."""
     k3s3 = next(guest for guest in GUESTS if guest.name == "k3s3")
     flush = "ip -4 address flush dev eth0"

@@ -82,7 +82,7 @@ def well(room: Room) -> None:
 
 
 @pytest.mark.timeout(POINT_S)
-def test_a_harness_that_dies_leaves_nothing(
+def test_killed_drill_leaves_no_fault_on_the_rack(
     drill: str, step: str, room: Room, well: None, request: pytest.FixtureRequest
 ) -> None:
     point = f"{drill}@{step}"
@@ -143,7 +143,7 @@ def steps(drills: Path) -> list[str]:
 
 
 @pytest.mark.timeout(POINT_S)
-def test_a_harness_without_its_network_to_the_target(
+def test_fault_is_reverted_when_blackstart_loses_its_network_route_to_the_target(
     room: Room, well: None, cut_off: list[str]
 ) -> None:
     """The target's address is lost to the harness until its drill has ended."""
@@ -188,7 +188,7 @@ def test_a_harness_without_its_network_to_the_target(
     assert not remains
 
 
-def test_every_kind_of_fault_is_swept_at_four_points_or_more() -> None:
+def test_kill_sweep_covers_every_fault_type_at_four_or_more_points() -> None:
     """A drill that somebody adds and forgets here would never be killed."""
     swept = {name: sum(point == name for point, _ in POINTS) for name in DRILLS}
     assert min(swept.values()) >= 4

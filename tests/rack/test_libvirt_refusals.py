@@ -131,7 +131,7 @@ def foretold(tmp_path_factory: pytest.TempPathFactory) -> Decided:
     return Decided.of(output)
 
 
-def test_each_drift_is_red_before(foretold: Decided) -> None:
+def test_verify_detects_each_libvirt_misconfiguration_before_the_reboot(foretold: Decided) -> None:
     named = {
         (name, check)
         for check, target in foretold.keys("fail")
@@ -141,14 +141,16 @@ def test_each_drift_is_red_before(foretold: Decided) -> None:
     assert foretold.decision != "go"
 
 
-def test_the_racks_own_guests_are_quiet(foretold: Decided) -> None:
+def test_verify_reports_no_problem_for_the_healthy_libvirt_guests(foretold: Decided) -> None:
     for check in (THERE, BACK):
         assert not re.search(r"\b(dns|router|app)1", foretold.findings[check, HOST]["problem"])
     assert ("needs_of_domains_come_in_order", HOST) in foretold.holding()
 
 
 @pytest.mark.usefixtures("foretold")
-def test_the_reboot_drill_agrees(tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_reboot_drill_loses_exactly_the_guests_that_libvirt_refuses_to_start(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
     told = DrillRoom(tmp_path_factory.mktemp("drill"), INVENTORY).run("test_node_reboot", HOST)
     print(on(HOST, "journalctl -b -u libvirtd -o cat | grep -i autostart || :"))
     refused = {name for name, drift in DRIFTS.items() if drift.check}

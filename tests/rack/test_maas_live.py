@@ -64,7 +64,7 @@ def declared() -> list[str]:
     return re.findall(r"^host (\S+) \{", on("maas", f"cat {CONF}"), re.MULTILINE)
 
 
-def test_the_driver_reads_everything(maas: Maas) -> None:
+def test_maas_driver_reads_all_facts_from_the_rack(maas: Maas) -> None:
     began = time.monotonic()
     facts = maas.observe()
     print(f"all facts in {time.monotonic() - began:.1f} s")
@@ -77,7 +77,7 @@ def test_the_driver_reads_everything(maas: Maas) -> None:
     assert {services["dhcpd"], services["dns_rack"], services["rackd"]} == {"running"}
 
 
-def test_a_healthy_racks_addresses_are_well_but_for_the_one_server_that_is_accepted(
+def test_healthy_rack_has_no_address_finding_except_the_accepted_single_dhcp_server(
     site: Site,
 ) -> None:
     judged = evaluate_address_book(address_book(site.inventory, site.facts()))
@@ -96,7 +96,7 @@ def test_restart_of_rackd_restarts_dhcpd_and_keeps_reservations(maas: Maas) -> N
 
 
 @pytest.mark.parametrize("unit", [DHCPD, NAMED])
-def test_a_part_of_maas_restarts_by_itself(unit: str) -> None:
+def test_restarting_one_maas_service_does_not_restart_the_others(unit: str) -> None:
     before = {each: invocation(each) for each in (REGIOND, DHCPD, NAMED)}
     restart(unit)
     changed = {each for each, was in before.items() if invocation(each) != was}
@@ -104,7 +104,7 @@ def test_a_part_of_maas_restarts_by_itself(unit: str) -> None:
 
 
 @pytest.mark.parametrize("unit", [DHCPD, RACKD])
-def test_a_dynamic_entry_is_gone_after_a_restart_and_a_reserved_one_is_not(unit: str) -> None:
+def test_maas_restart_drops_a_dynamic_host_entry_but_keeps_a_reservation(unit: str) -> None:
     reservation(f"dynamic {K3S2.mac}")
     try:
         assert ENTRY in recorded()
@@ -117,7 +117,7 @@ def test_a_dynamic_entry_is_gone_after_a_restart_and_a_reserved_one_is_not(unit:
     assert ENTRY in declared()
 
 
-def test_the_checks_say_before_the_restart_who_will_move(site: Site) -> None:
+def test_checks_predict_which_guest_changes_address_after_a_maas_restart(site: Site) -> None:
     reservation(f"dynamic {K3S2.mac}")
     try:
         judged = evaluate_address_book(address_book(site.inventory, site.facts()))
@@ -134,7 +134,7 @@ def test_the_guest_sees_its_own_memory_limit() -> None:
     assert on("maas", "cat /sys/fs/cgroup/memory.max") == str(guest.memory_mib << 20)
 
 
-def test_an_import_takes_memory_completes_and_harms_nobody(maas: Maas) -> None:
+def test_maas_image_import_uses_memory_and_completes_without_harming_guests(maas: Maas) -> None:
     wanted = Parameters()
     before = {image.version for image in maas.observe().images.value or ()}
     kills = on("pve1", "grep '^oom_kill ' /proc/vmstat")
@@ -166,7 +166,7 @@ def assert_imported(facts: MaasFacts, before: set[str | None]) -> None:
     assert all(image.complete and image.version not in before for image in images)
 
 
-def test_an_import_that_dies_with_maas_leaves_sets_incomplete_and_says_so(maas: Maas) -> None:
+def test_image_import_killed_with_maas_is_reported_as_incomplete(maas: Maas) -> None:
     maas.start_import()
     restart(REGIOND)
     facts = maas.observe()
@@ -193,7 +193,7 @@ def test_maas_status_is_a_table_of_its_services() -> None:
         on("maas", f"systemctl start {DHCPD}")
 
 
-def test_its_state_is_readable_by_root_alone() -> None:
+def test_maas_state_is_readable_only_by_root() -> None:
     modes = on("maas", f"stat -c %a /{dhcp.DIRECTORY}/state.json {CONF}").split()
     assert modes == ["600", "640"]
     state = json.loads(on("maas", f"cat /{dhcp.DIRECTORY}/state.json"))

@@ -63,13 +63,13 @@ def shut_down_in_order(machine: str) -> bool:
     return "System Shutdown" in last
 
 
-def test_the_bridge_is_the_one_that_saved_machines_remember() -> None:
+def test_rack_bridge_keeps_its_mac_address_across_restarts() -> None:
     rack("down")
     rack("up", timeout=120)
     assert PVE.bridge_mac in rack("exec", "--", "ip", "-br", "link", "show", "br0").stdout
 
 
-def test_status_is_for_programs_too() -> None:
+def test_rack_status_has_machine_readable_output() -> None:
     now = status()
     assert now["up"]
     assert now["healthy"]
@@ -78,7 +78,7 @@ def test_status_is_for_programs_too() -> None:
     assert all(machine["power"] == "On" for machine in now["machines"].values())
 
 
-def test_up_when_up_says_so() -> None:
+def test_rack_up_reports_that_the_rack_is_already_running() -> None:
     assert "up already" in rack("up", timeout=30).stdout
 
 
@@ -96,7 +96,7 @@ def test_ssh_refuses_a_host_key_it_does_not_know(tmp_path: Path, inside: None) -
     assert os.spawnvp(os.P_WAIT, other[0], other) == 255
 
 
-def test_exec_keeps_directory_and_environment_and_is_inside(
+def test_rack_exec_keeps_directory_and_environment_and_runs_in_the_rack_network(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLOUR", "green")
@@ -109,7 +109,7 @@ def test_exec_keeps_directory_and_environment_and_is_inside(
     assert network != Path("/proc/self/ns/net").readlink().as_posix()
 
 
-def test_a_power_cut_really_cuts(nas: sushy.resources.system.system.System) -> None:
+def test_power_cut_stops_the_rack_machine(nas: sushy.resources.system.system.System) -> None:
     on("nas1", "echo kept >/root/kept && sync")
     before, pid = boot_id("nas1"), status()["machines"]["nas1"]["pid"]
     nas.reset_system(sushy.ResetType.FORCE_OFF)
@@ -122,7 +122,7 @@ def test_a_power_cut_really_cuts(nas: sushy.resources.system.system.System) -> N
     assert not shut_down_in_order("nas1"), "its journal should just end"
 
 
-def test_a_machine_whose_emulator_crashes_loses_its_power_for_a_moment() -> None:
+def test_machine_is_power_cycled_when_its_qemu_crashes() -> None:
     before, pid = boot_id("nas1"), status()["machines"]["nas1"]["pid"]
     os.kill(pid, signal.SIGABRT)
     eventually(lambda: status()["machines"]["nas1"]["crashes"] == 1, 10)
@@ -136,7 +136,7 @@ def test_every_machine_uses_all_its_processors() -> None:
         assert on(machine.name, "nproc") == str(machine.cpus)
 
 
-def test_the_command_line_switches_the_power_too() -> None:
+def test_rack_power_command_switches_a_machine() -> None:
     before = boot_id("nas1")
     assert rack("power", "nas1", "off").stdout == "nas1: off\n"
     assert status()["machines"]["nas1"]["power"] == "Off"
@@ -146,7 +146,7 @@ def test_the_command_line_switches_the_power_too() -> None:
     assert boot_id("nas1") != before
 
 
-def test_a_swallowed_power_command_is_answered_and_not_done(
+def test_bmc_can_acknowledge_a_power_command_without_executing_it(
     nas: sushy.resources.system.system.System,
 ) -> None:
     before = boot_id("nas1")
@@ -157,7 +157,9 @@ def test_a_swallowed_power_command_is_answered_and_not_done(
     assert boot_id("nas1") == before
 
 
-def test_a_timed_power_on_needs_no_client(nas: sushy.resources.system.system.System) -> None:
+def test_delayed_power_on_happens_without_a_connected_client(
+    nas: sushy.resources.system.system.System,
+) -> None:
     before = boot_id("nas1")
     target = nas.json["Actions"]["Oem"]["#Blackstart.TimedPowerOn"]["target"]
     nas._conn.post(target, data={"Seconds": 3})
@@ -167,7 +169,9 @@ def test_a_timed_power_on_needs_no_client(nas: sushy.resources.system.system.Sys
     assert boot_id("nas1") != before
 
 
-def test_the_power_button_shuts_down_in_order(nas: sushy.resources.system.system.System) -> None:
+def test_power_button_shuts_the_machine_down_cleanly(
+    nas: sushy.resources.system.system.System,
+) -> None:
     on("nas1", "systemctl is-system-running --wait")  # the button is the booted system's
     nas.reset_system(sushy.ResetType.GRACEFUL_SHUTDOWN)
     eventually(lambda: power(nas) == sushy.PowerState.OFF, BOOT_S)
@@ -176,7 +180,7 @@ def test_the_power_button_shuts_down_in_order(nas: sushy.resources.system.system
     assert shut_down_in_order("nas1")
 
 
-def test_reset_brings_everything_back_in_time() -> None:
+def test_rack_reset_restores_all_machines_within_the_time_limit() -> None:
     rack("ssh", "pve1", "--", "echo drift >/root/drift && sync")
     rack("power", "pve2", "off")
     took = timed("reset", timeout=120)

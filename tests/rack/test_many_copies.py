@@ -200,7 +200,9 @@ def told(
 
 
 @pytest.mark.parametrize("name", WORTHLESS)
-def test_backups_that_are_worth_nothing(host: Machine, inventory: Inventory, name: str) -> None:
+def test_rehearsal_fails_each_broken_backup_with_the_expected_reason(
+    host: Machine, inventory: Inventory, name: str
+) -> None:
     drifts = WORTHLESS[name]
     found = told(host, inventory, {guest: drift[:2] for guest, drift in drifts.items()})
     missed = {
@@ -212,12 +214,16 @@ def test_backups_that_are_worth_nothing(host: Machine, inventory: Inventory, nam
 
 
 @pytest.mark.parametrize("name", WELL)
-def test_backups_that_are_well(host: Machine, inventory: Inventory, name: str) -> None:
+def test_rehearsal_passes_every_healthy_backup(
+    host: Machine, inventory: Inventory, name: str
+) -> None:
     found = told(host, inventory, {guest: ("guest", line) for guest, line in WELL[name].items()})
     assert {guest: text for guest, text in found.items() if not text.startswith("pass: ")} == {}
 
 
-def test_a_store_without_room_proves_nothing(host: Machine, inventory: Inventory) -> None:
+def test_rehearsal_is_unproven_when_the_target_storage_is_full(
+    host: Machine, inventory: Inventory
+) -> None:
     images = "/srv/local/vz/images"
     assert host.run("pve1", f"mount -t tmpfs -o size=64k tmpfs {images}", timeout_s=60).ok
     try:
@@ -228,6 +234,6 @@ def test_a_store_without_room_proves_nothing(host: Machine, inventory: Inventory
     assert re.match(f"unproven: {RESTORE}: .*(?i:no space)", found["k3s1"]), found
 
 
-def test_they_are_twenty_each() -> None:
+def test_rehearsal_cases_cover_twenty_broken_and_twenty_healthy_backups() -> None:
     assert sum(map(len, WORTHLESS.values())) == 20
     assert sum(map(len, WELL.values())) == 20

@@ -48,7 +48,7 @@ def exported() -> str:
         ("test_nas_handles_go_stale", "is stale: Permission denied"),  # as NFS 4.2 says it
     ],
 )
-def test_clients_show_it_and_find_their_nas_again(
+def test_nas_outage_drill_observes_the_outage_and_the_recovery_of_client_mounts(
     room: DrillRoom, scenario: str, shown: str
 ) -> None:
     before = exported()
@@ -65,7 +65,7 @@ def test_clients_show_it_and_find_their_nas_again(
         assert on(host, "pgrep -x stat || echo none") == "none"
 
 
-def test_an_export_that_the_restart_loses(room: DrillRoom) -> None:
+def test_nas_drill_fails_for_an_export_that_is_lost_in_the_restart(room: DrillRoom) -> None:
     """Somebody changed the file and did not apply it: nobody notices until the server starts."""
     on("nas1", "sed -i 's|^\\(/export/backups\\) .*|\\1 192.0.2.0/24(rw,fsid=2)|' /etc/exports")
     lost = [name for name, mount in MOUNTS.items() if mount.export == "/export/backups"]

@@ -65,7 +65,7 @@ def test_discover_needs_no_token(tmp_path, secrets):
     assert {it.vmid for it in found.guests.values()} == {it.vmid for it in PVE.guests}
 
 
-def test_broken_guests_give_no_go_and_fail(inventory, tmp_path):
+def test_misconfigured_guests_make_verify_no_go_and_the_drill_fail(inventory, tmp_path):
     on(NODE, f"pct set 120 --onboot 0 && mv {DISKS} {LOST}")
     code, decided = verify(inventory)
     broken = {("guest_starts_with_its_node", "app1"), ("every_volume_is_on_its_store", "k3s3")}
@@ -77,7 +77,7 @@ def test_broken_guests_give_no_go_and_fail(inventory, tmp_path):
     assert lost == {f"undeclared/{NODE}/116", f"undeclared/{NODE}/120"}
 
 
-def test_repaired_guests_give_go_and_pass(inventory, tmp_path):
+def test_repaired_guests_make_verify_go_and_the_drill_pass(inventory, tmp_path):
     on(NODE, f"pct set 120 --onboot 1 && {{ [ ! -e {LOST} ] || mv {LOST} {DISKS}; }}")
     on(NODE, "pct start 120; qm start 116; true", timeout=240)
     for guest in ("app1", "k3s3"):

@@ -144,19 +144,21 @@ def room(tmp_path_factory: pytest.TempPathFactory) -> Room:
     return Room(tmp_path_factory.mktemp("life"))
 
 
-def test_the_window_is_closed(room: Room) -> None:
+def test_fault_is_reverted_when_the_terminal_window_is_closed(room: Room) -> None:
     terminal = Terminal(room, "window-closed")
     terminal.close()
     terminal.roll_back()
 
 
-def test_ctrl_c_ends_the_log_first(room: Room, tmp_path: Path) -> None:
+def test_fault_is_reverted_when_ctrl_c_also_kills_the_output_pipe(
+    room: Room, tmp_path: Path
+) -> None:
     terminal = Terminal(room, "tee", behind=f" | tee {tmp_path}/log")
     terminal.type(CTRL_C)
     terminal.roll_back()
 
 
-def test_the_terminal_stands_still(room: Room) -> None:
+def test_fault_is_reverted_while_terminal_output_is_paused(room: Room) -> None:
     terminal = Terminal(room, "ctrl-s")
     terminal.type(CTRL_S)
     began = time.monotonic()
@@ -168,7 +170,7 @@ def test_the_terminal_stands_still(room: Room) -> None:
 
 
 @pytest.mark.parametrize("number", [1, -1], ids=["blackstart", "pytest"])
-def test_one_process_is_told_to_end(room: Room, number: int) -> None:
+def test_fault_is_reverted_when_one_drill_process_gets_sigterm(room: Room, number: int) -> None:
     terminal = Terminal(room, f"sigterm{number}")
     os.kill(terminal.processes()[number], signal.SIGTERM)
     terminal.roll_back()
@@ -184,7 +186,7 @@ def small_disk(room: Room) -> Iterator[Path]:
     subprocess.run(["umount", "--lazy", drills], check=True)
 
 
-def test_the_harness_has_no_room_left(room: Room, small_disk: Path) -> None:
+def test_fault_is_reverted_when_the_local_disk_is_full(room: Room, small_disk: Path) -> None:
     terminal = Terminal(room, "disk-full")
     with suppress(OSError), (small_disk / "film").open("wb", buffering=0) as film:
         while True:
@@ -196,7 +198,7 @@ def test_the_harness_has_no_room_left(room: Room, small_disk: Path) -> None:
     terminal.roll_back()
 
 
-def test_the_target_has_no_room_left(room: Room) -> None:
+def test_fault_is_reverted_when_the_disk_of_the_target_is_full(room: Room) -> None:
     terminal = Terminal(room, "target-full")
     try:
         on("nas1", "dd if=/dev/zero of=/var/film bs=1M; df /var | tail -1", timeout=300)
@@ -205,7 +207,7 @@ def test_the_target_has_no_room_left(room: Room) -> None:
         on("nas1", "rm -f /var/film")
 
 
-def test_another_user_halts_it(room: Room, shared: Path) -> None:
+def test_fault_is_reverted_when_another_user_halts_the_drill(room: Room, shared: Path) -> None:
     def say(command: Callable[..., None]) -> str:
         return CliRunner().invoke(command, ["--inventory", str(INVENTORY)]).output  # type: ignore[arg-type]
 

@@ -137,7 +137,7 @@ def played(site, history, lost):
 
 
 @pytest.mark.parametrize("name", FLAWS)
-def test_a_loss_is_foretold_and_its_fix_works(flawed, name):
+def test_power_forecast_predicts_which_hosts_stay_off_and_its_fix_works(flawed, name):
     flaw = FLAWS[name]
     with flawed(flaw) as site:
         fixes = played(site, flaw.history, flaw.lost)
@@ -157,7 +157,7 @@ SMALL_BATTERY = Flaw(
 )
 
 
-def test_the_dead_window_holds(flawed):
+def test_hosts_stay_off_only_if_mains_returns_within_the_predicted_time_window(flawed):
     with flawed(SMALL_BATTERY) as site:
         hosts = site.host_power()
     policies = dict.fromkeys(ALL, Observed(source="as the rack starts", value="AlwaysOn"))
@@ -184,13 +184,13 @@ def room(pristine_again, tmp_path):
     return DrillRoom(tmp_path)
 
 
-def test_a_clean_cycle_returns_by_itself(room):
+def test_site_recovers_by_itself_from_a_clean_ups_power_cycle(room):
     told = room.run("test_clean_power_cycle", PVE.site, file=FILE)
     assert (told.exit_code, told.summary["verdict"]) == (0, "pass")
     assert "came back by itself (as predicted" in told.terminal
 
 
-def test_killed_in_the_middle_everything_is_brought_back(room):
+def test_all_machines_are_powered_on_again_after_a_ups_drill_is_killed(room):
     """The worst case: the secondaries stay off, and would stop again at the primary's order."""
     on("nas1", FLAWS["primary-stays-up"].scripts["nas1"])
     site = ["--inventory", str(INVENTORY), "--drills", str(room.drills)]

@@ -169,7 +169,7 @@ def test_hard_reset_passes_and_the_journal_shows_an_unclean_stop(bench):
     assert "its journal shows an unclean stop" in journal.read_text()
 
 
-def test_a_plug_that_switches_the_wrong_machine_names_it(bench):
+def test_drill_names_the_machine_that_a_miswired_smart_plug_switched(bench):
     bench.plugs[NODE].feeds = partial(set_mains, NAS)
     assert bench.cut(NODE, "--attended") == 3
     assert f"cut the power of {NAS} instead of {NODE}" in bench.output
@@ -177,7 +177,7 @@ def test_a_plug_that_switches_the_wrong_machine_names_it(bench):
     bench.assert_nothing_left()
 
 
-def test_a_plug_that_does_nothing_or_is_unreachable_is_named(bench):
+def test_drill_names_a_smart_plug_that_has_no_effect_or_is_unreachable(bench):
     before = boot_id(NODE)
     bench.plugs[NODE].locked = True
     assert bench.cut(NODE, "--attended") == 3
@@ -191,7 +191,7 @@ def test_a_plug_that_does_nothing_or_is_unreachable_is_named(bench):
     bench.assert_nothing_left()
 
 
-def test_cold_start_passes(bench):
+def test_cold_start_drill_passes_with_power_switches(bench):
     with bench.start("drill", "-k", "test_cold_start", "--attended") as harness:
         eventually(lambda: harness.poll() is not None or machines_off() == set(NAMES), BEGIN_S)
         assert harness.wait(2 * BOUND_S * slowness()) == 0
@@ -211,7 +211,7 @@ def test_power_cut_passes_through_a_real_fence_agent(bench, secrets):
     bench.assert_nothing_left()
 
 
-def test_power_cut_passes_through_own_commands(bench):
+def test_power_cut_drill_passes_with_user_defined_power_commands(bench):
     url = f"http://127.0.0.1:{bench.plugs[NODE].port}/relay/0"
     curl = 'printf \'user = "admin:%s"\' "$SECRET" | curl -fsS --digest -K - '
     commands = {
@@ -226,7 +226,7 @@ def test_power_cut_passes_through_own_commands(bench):
     bench.assert_nothing_left()
 
 
-def test_power_cut_passes_by_hand_in_a_terminal(bench):
+def test_power_cut_drill_passes_with_manual_switching_at_a_prompt(bench):
     def follow_requests(screen):
         shown, requests = (
             b"",

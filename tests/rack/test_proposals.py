@@ -103,7 +103,7 @@ def proposed(room: DrillRoom, case: Case) -> tuple[Proposal, list[tuple[str, str
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.kind)
-def test_a_proposal_shortens_the_reboot(room: DrillRoom, case: Case) -> None:
+def test_applying_a_suggested_speedup_shortens_the_reboot(room: DrillRoom, case: Case) -> None:
     on(case.node, case.spoil)
     before = reboot(room, case.node)
     proposal, printed = proposed(room, case)

@@ -123,7 +123,7 @@ def test_a_guest_is_stopped_and_started_through_the_other_node(proxmox: ProxmoxA
     )
 
 
-def test_a_write_arrives_on_the_other_node_and_so_does_a_deletion() -> None:
+def test_writes_and_deletions_in_etc_pve_replicate_to_the_other_node() -> None:
     """There and back again, on one machine's clock: each way has half of it."""
     answer = (
         f"{_until('-e /etc/pve/ping')}; touch /etc/pve/pong; "
@@ -149,7 +149,7 @@ def _until(condition: str) -> str:
     return f"n=0; until [ {condition} ]; do n=$((n+1)); [ $n -lt 200 ] || exit 1; sleep 0.1; done"
 
 
-def test_without_quorum_the_configuration_is_closed(api: Api) -> None:
+def test_cluster_configuration_is_read_only_without_quorum(api: Api) -> None:
     guest = PVE.guests_of(NODE.name)[0]
     path = f"/nodes/{NODE.name}/qemu/{guest.vmid}"
     on(NODE.name, CUT)
@@ -178,7 +178,7 @@ def _mount_options(machine: str) -> list[str]:
     return on(machine, "findmnt -no OPTIONS /etc/pve").split(",")
 
 
-def test_boot_of_the_cluster_file_system_hangs_on_a_loopback_name() -> None:
+def test_cluster_file_system_does_not_start_if_the_hostname_resolves_to_loopback() -> None:
     begin = f"sed -i.kept 's/^.*[[:space:]]{OTHER.name}\\b.*$/127.0.1.1 {OTHER.name}/' /etc/hosts"
     on(OTHER.name, f"{begin}; systemctl restart --no-block pve-cluster")
     try:
@@ -202,7 +202,7 @@ def _unit_state(unit: str) -> str:
 
 
 @pytest.mark.timeout(900)
-def test_a_dead_node_is_told_and_comes_back_with_its_guests(api: Api) -> None:
+def test_dead_node_is_reported_offline_and_returns_with_its_guests(api: Api) -> None:
     eventually(lambda: set(guests(api).values()) == {"running"}, 60)
     cut_at = time.time()
     rack("power", OTHER.name, "off")

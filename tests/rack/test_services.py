@@ -34,7 +34,7 @@ def booted(guest: Guest) -> bool:
 
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
-def test_a_guest_has_nothing_failed_and_the_address_it_should(guest: Guest) -> None:
+def test_rack_guest_has_no_failed_unit_and_its_expected_address(guest: Guest) -> None:
     assert on(guest.name, "systemctl is-system-running") == "running"
     links = json.loads(on(guest.node, f"{GUEST} interfaces {guest.vmid}"))
     (card,) = (link for link in links if link["ifname"] == "eth0")
@@ -45,7 +45,7 @@ def test_a_guest_has_nothing_failed_and_the_address_it_should(guest: Guest) -> N
     assert ("dynamic" in address) is not guest.static
 
 
-def test_the_secondary_has_the_primarys_zones() -> None:
+def test_secondary_dns_server_has_the_zones_of_the_primary() -> None:
     for zone in (PVE.domain, zones.reverse_zone_name(PVE)):
         serials = {
             on("nas1", f"dig +short +time=3 +tries=1 @{by_name(name).address} {zone} SOA")
@@ -55,7 +55,7 @@ def test_the_secondary_has_the_primarys_zones() -> None:
         assert str(zones.SERIAL) in serials.pop()
 
 
-def test_a_change_of_the_primary_reaches_the_secondary() -> None:
+def test_zone_change_on_the_primary_dns_server_reaches_the_secondary() -> None:
     dns2 = by_name("dns2")
     zone = f"/etc/bind/zones/{PVE.domain}"
     on(
@@ -99,7 +99,7 @@ def test_a_client_without_reservation_gets_an_address_of_the_pool() -> None:
     eventually(lambda: address_of(app1) == str(app1.address), 60)
 
 
-def test_the_volume_is_what_the_web_serves() -> None:
+def test_web_container_serves_the_files_of_its_volume() -> None:
     docker1 = by_name("docker1")
     mark = f"served at {time.time()}"
     on("docker1", f"echo '{mark}' >/opt/web/data/mark")
@@ -113,7 +113,7 @@ def test_lost_containers_are_deployed_again_and_stopped_ones_are_not() -> None:
     assert "web-web-1" in on("docker1", "docker ps --format '{{.Names}}'")
 
 
-def test_k3s_is_known_by_its_address_and_knows_its_members() -> None:
+def test_k3s_api_responds_at_its_address_and_lists_all_nodes_as_ready() -> None:
     k3s1 = by_name("k3s1")
     here = "/usr/lib/blackstart-rack"
     token = f"printf 'Authorization: Bearer %s\\n' \"$(cat {here}/k3s-token)\""
@@ -140,7 +140,7 @@ def test_a_killed_guest_starts_again(name: str) -> None:
     eventually(lambda: booted(guest), GUEST_BOOT_S)
 
 
-def test_memory_that_a_guest_exhausts_kills_a_process_in_it_and_not_the_guest() -> None:
+def test_guest_out_of_memory_kills_a_process_inside_it_and_not_the_guest() -> None:
     k3s2 = by_name("k3s2")
     group = f"/sys/fs/cgroup/qemu.slice/{k3s2.vmid}.scope"
     assert on(k3s2.node, f"cat {group}/memory.oom.group") == "1"
@@ -170,7 +170,7 @@ def test_a_fresh_site_has_backups() -> None:
     assert "GUEST.conf" in listed
 
 
-def test_everything_comes_back_from_cold_with_the_nas_last() -> None:
+def test_rack_recovers_from_a_cold_start_in_which_the_nas_boots_last() -> None:
     for machine in PVE.machines:
         rack("power", machine.name, "off")
     for node in NODES:

@@ -57,7 +57,9 @@ def steps(folder: Path) -> list[str]:
 
 
 @pytest.mark.timeout(4 * STEP_S)
-def test_a_first_fault_planned_killed_recovered_and_drilled(commands: Path, folder: Path) -> None:
+def test_starter_scenario_can_be_planned_killed_recovered_and_run(
+    commands: Path, folder: Path
+) -> None:
     # -P: as the command `pytest`, which does not look for modules in the current directory.
     by_pytest = (commands / "python", "-P", "-m", "pytest")
     planned = run(folder, *by_pytest, "--plan")

@@ -36,7 +36,7 @@ def nothing_left(pids: list[int]) -> bool:
     return all(gone) and not network.exists() and not RUNTIME.exists()
 
 
-def test_down_leaves_nothing_and_up_from_saved_state_is_quick() -> None:
+def test_rack_down_leaves_nothing_and_rack_up_from_saved_state_is_fast() -> None:
     pids = processes()
     rack("down")
     assert nothing_left(pids)
@@ -47,7 +47,7 @@ def test_down_leaves_nothing_and_up_from_saved_state_is_quick() -> None:
     assert took < SAVED_LIMIT_S
 
 
-def test_machines_die_with_a_killed_controller_and_up_starts_anew() -> None:
+def test_machines_stop_with_a_killed_controller_and_rack_up_starts_them_again() -> None:
     controller, *machines = processes()
     os.kill(controller, signal.SIGKILL)
     eventually(lambda: all(record.Process.from_pid(pid) is None for pid in machines), 10)
@@ -58,7 +58,7 @@ def test_machines_die_with_a_killed_controller_and_up_starts_anew() -> None:
     assert status()["healthy"]
 
 
-def test_an_up_killed_half_way_is_cleaned_up() -> None:
+def test_interrupted_rack_up_is_cleaned_up() -> None:
     rack("down")
     with subprocess.Popen(
         [sys.executable, "-m", "blackstart.rack", "up"], stderr=subprocess.DEVNULL

@@ -156,7 +156,7 @@ def post(allure: Path, inside: None, secrets: Path, tmp_path: Path) -> Iterator[
 
 
 @pytest.mark.timeout(12 * BOUND_S)
-def test_ten_drills_are_told_as_they_were(post: Post) -> None:
+def test_history_notifications_and_evidence_match_the_outcomes_of_ten_drills(post: Post) -> None:
     for _ in range(3):
         post.watched(WORDS)
     post.watched("-k 'service_restart and docker1'")

@@ -62,29 +62,33 @@ def nodes(site: Bench) -> Bench:
 
 
 @pytest.mark.parametrize("name", ROUNDS)
-def test_rehearsed(guests: Bench, name: str) -> None:
+def test_upgrade_rehearsal_gives_the_expected_verdict_for_each_guest(
+    guests: Bench, name: str
+) -> None:
     side, due = ROUNDS[name]
     guests.rehearse(due, side)
 
 
-def test_a_harness_that_is_killed_leaves_nothing(guests: Bench) -> None:
+def test_killed_upgrade_rehearsal_leaves_nothing_on_the_rack(guests: Bench) -> None:
     guests.kill({"k3s2": ["script"]}, "installing")
 
 
-def test_bad_kernels_are_foreseen(nodes: Bench) -> None:
+def test_verify_before_upgrade_is_no_go_for_broken_kernels(nodes: Bench) -> None:
     assert nodes.foresee(NODE, ON_A_NODE, "bad") == NO_GO
 
 
-def test_good_kernels_are_a_go(nodes: Bench) -> None:
+def test_verify_before_upgrade_is_go_for_working_kernels(nodes: Bench) -> None:
     assert nodes.foresee(NODE, ON_A_NODE, "good") == GO
 
 
 @pytest.mark.parametrize(("side", "after"), [("bad", NO_GO), ("good", GO)])
-def test_a_node_is_compared_with_itself(nodes: Bench, side: Side, after: int) -> None:
+def test_verify_after_upgrade_compares_a_node_with_its_earlier_state(
+    nodes: Bench, side: Side, after: int
+) -> None:
     assert nodes.compare(NODE, side) == (GO, after)
 
 
-def test_they_are_twelve_each() -> None:
+def test_upgrade_cases_cover_twelve_harmful_and_twelve_harmless_upgrades() -> None:
     for side in ("bad", "good"):
         rounds = (due for which, due in ROUNDS.values() if which == side)
         rehearsed = [name for due in rounds for names in due.values() for name in names]

@@ -39,22 +39,26 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
 
 @pytest.mark.parametrize("side", ["bad", "good"])
 @pytest.mark.parametrize("name", GUEST_OF)
-def test_one_case(site: Bench, name: str, side: Side) -> None:
+def test_upgrade_rehearsal_gives_the_expected_verdict_for_a_single_package(
+    site: Bench, name: str, side: Side
+) -> None:
     site.rehearse({GUEST_OF[name]: [name]}, side)
 
 
 @pytest.mark.parametrize("name", ROUNDS)
-def test_a_round_of_the_rack(site: Bench, name: str) -> None:
+def test_upgrade_rehearsal_gives_the_expected_verdicts_for_several_guests(
+    site: Bench, name: str
+) -> None:
     side, due = ROUNDS[name]
     site.rehearse(due, side)
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_killed_harness_leaves_nothing(site: Bench, step: str) -> None:
+def test_upgrade_rehearsal_killed_at_any_step_leaves_nothing_behind(site: Bench, step: str) -> None:
     site.kill({GUEST_OF["script"]: ["script"]}, step)
 
 
-def test_one_changed_byte_is_seen(site: Bench) -> None:
+def test_file_comparison_detects_one_changed_byte_with_the_same_size_and_mtime(site: Bench) -> None:
     """Although size and time of its file are as before."""
     write = "printf {} >/srv/byte && touch -d @0 /srv/byte"
     site.on("app1", write.format("a"), 60)
@@ -63,7 +67,7 @@ def test_one_changed_byte_is_seen(site: Bench) -> None:
     assert len(difference(before, site.files_of("app1"))) == 2
 
 
-def test_what_is_left_is_seen(site: Bench) -> None:
+def test_leftover_scan_finds_directories_disks_mounts_and_bridges(site: Bench) -> None:
     things = "/var/lib/blackstart-copies /srv/local/vz/images/9000 /var/tmp/parcel"
     disk = "/srv/local/vz/images/9000/vm-9000-disk-0.raw"
     mounted = f"mkfs.ext4 -q {disk} 8M && mount -o loop {disk} /var/tmp/parcel"
@@ -82,10 +86,14 @@ def node(site: Bench) -> Bench:
 
 @pytest.mark.parametrize("side", ["bad", "good"])
 @pytest.mark.parametrize("name", ON_A_NODE)
-def test_one_kernel(node: Bench, name: str, side: Side) -> None:
+def test_verify_before_upgrade_gives_the_expected_verdict_for_each_kernel(
+    node: Bench, name: str, side: Side
+) -> None:
     node.foresee(NODE.name, [name], side)
 
 
 @pytest.mark.parametrize("side", ["bad", "good"])
-def test_a_node_is_compared_with_itself(node: Bench, side: Side) -> None:
+def test_verify_after_upgrade_compares_a_node_with_its_earlier_state(
+    node: Bench, side: Side
+) -> None:
     node.compare(NODE.name, side)

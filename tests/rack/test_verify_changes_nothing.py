@@ -22,7 +22,7 @@ which D-Bus starts to answer timedatectl(1), ends after 30 s without a question.
 pytestmark = pytest.mark.timeout(1800)
 
 
-def test_nothing_is_changed_by_looking(tmp_path: Path) -> None:
+def test_read_only_commands_change_nothing_on_the_rack(tmp_path: Path) -> None:
     time.sleep(QUIET_S)
     before = fingerprints()
     words = ("verify", "--before", "cold-start", "--json", str(tmp_path / "decision.json"))
@@ -102,7 +102,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("host", CHANGES)
-def test_the_fingerprint_sees_each_kind_of_change(host: str) -> None:
+def test_host_fingerprint_detects_each_kind_of_change(host: str) -> None:
     before = fingerprint(host, aged_s=0)
     changes = CHANGES[host]
     try:

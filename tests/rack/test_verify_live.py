@@ -62,7 +62,7 @@ def discovered(home: Path, words: tuple[str, ...]) -> Typed:
 class TestFromAnEmptyFolder:
     """discover, inventory check, doctor, verify: with references to secrets, and no checkout."""
 
-    def test_what_is_discovered_is_an_inventory_in_which_nothing_may_be_broken(
+    def test_discovered_inventory_is_valid_and_allows_no_faults(
         self, home: Path, discovered: Typed
     ) -> None:
         assert discovered.code == 0
@@ -76,7 +76,7 @@ class TestFromAnEmptyFolder:
         assert set(said["may_break"]) == {"pve1", "pve2", *(guest.name for guest in PVE.guests)}
         assert not any(said["may_break"].values())
 
-    def test_it_is_not_overwritten(
+    def test_discover_does_not_overwrite_an_existing_inventory(
         self, home: Path, discovered: Typed, words: tuple[str, ...]
     ) -> None:
         before = home.joinpath("site.yaml").read_bytes()
@@ -84,7 +84,9 @@ class TestFromAnEmptyFolder:
         assert (again.code, "already exists" in again.errors) == (2, True)
         assert home.joinpath("site.yaml").read_bytes() == before
 
-    def test_everything_in_it_is_reached(self, home: Path, discovered: Typed) -> None:
+    def test_doctor_reaches_every_endpoint_of_the_discovered_inventory(
+        self, home: Path, discovered: Typed
+    ) -> None:
         words = ("doctor", "--inventory", "site.yaml", "--json", "doctor.json")
         done = typed(*words, within_s=DOCTOR_S, at=home, inside=True)
         assert done.code == 0
@@ -92,7 +94,7 @@ class TestFromAnEmptyFolder:
         assert {item["state"] for item in things} == {"reached", "closed"}
         assert all(WITHOUT_SSH in item["said"] for item in things if item["state"] == "closed")
 
-    def test_what_only_a_login_shows_is_unproven_and_names_the_grant(
+    def test_check_that_needs_ssh_is_unproven_without_a_login_and_says_how_to_grant_one(
         self, home: Path, discovered: Typed
     ) -> None:
         words = ("verify", "--inventory", "site.yaml", "--json", "verify.json")

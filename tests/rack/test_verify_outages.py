@@ -111,7 +111,9 @@ def of_a_login(keys: set[Key], host: str) -> set[Key]:
     }
 
 
-def test_it_ends_within_a_minute_and_decides_nothing(told: tuple[Typed, Decided]) -> None:
+def test_verify_during_three_outages_ends_within_a_minute_as_unproven(
+    told: tuple[Typed, Decided],
+) -> None:
     done, found = told
     print(f"verify with three outages: {done.took_s:.1f} s")
     assert found.keys("fail") <= FOLLOWS, found.told(found.keys("fail") - FOLLOWS)
@@ -119,7 +121,9 @@ def test_it_ends_within_a_minute_and_decides_nothing(told: tuple[Typed, Decided]
     assert done.took_s < WHOLE_S
 
 
-def test_each_of_the_three_is_named(told: tuple[Typed, Decided], healthy: Decided) -> None:
+def test_verify_names_each_of_three_simultaneous_outages(
+    told: tuple[Typed, Decided], healthy: Decided
+) -> None:
     done, found = told
     unproven = found.keys("unproven")
     dead = ("mount_holds_something", MOUNTED)
@@ -135,7 +139,7 @@ def test_each_of_the_three_is_named(told: tuple[Typed, Decided], healthy: Decide
         assert f"{key[0]} [{key[1]}]" in done.said
 
 
-def test_what_is_not_known_says_of_which_it_comes(told: tuple[Typed, Decided]) -> None:
+def test_every_unproven_check_names_the_outage_that_caused_it(told: tuple[Typed, Decided]) -> None:
     _, found = told
     words = [word for cause in CAUSES.values() for word in cause]
     strange = {
@@ -147,7 +151,9 @@ def test_what_is_not_known_says_of_which_it_comes(told: tuple[Typed, Decided]) -
     assert not strange, found.told(strange)
 
 
-def test_everybody_else_is_read(told: tuple[Typed, Decided], healthy: Decided) -> None:
+def test_checks_of_unaffected_hosts_still_pass_during_outages(
+    told: tuple[Typed, Decided], healthy: Decided
+) -> None:
     _, found = told
     names = (*(machine.name for machine in PVE.machines), *(guest.name for guest in PVE.guests))
     expected = {

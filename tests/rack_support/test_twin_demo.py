@@ -28,7 +28,7 @@ DETECTED = {
         {"problem": "photos.service has failed (status=2/INVALIDARGUMENT)"},
     ],
 )
-def test_demo_fails_unless_the_twin_reports_the_cause(difference):
+def test_twin_demo_fails_unless_the_twin_reports_the_planted_defect(difference):
     other = DETECTED | difference
     require_detection([other, DETECTED])
     with pytest.raises(MachineError, match=r"did not report why photos\.service fails"):

@@ -44,7 +44,7 @@ def condition(three: Cluster, through: str, name: str) -> dict[str, str]:
     return found
 
 
-def test_a_member_that_is_gone_is_not_ready_after_the_grace_and_ready_when_back(
+def test_stopped_k3s_node_is_not_ready_after_the_grace_period_and_ready_on_return(
     three: Cluster,
 ) -> None:
     three.stop("k3s3")
@@ -60,7 +60,7 @@ def test_a_member_that_is_gone_is_not_ready_after_the_grace_and_ready_when_back(
     three.settles()
 
 
-def test_without_quorum_nothing_is_read(three: Cluster) -> None:
+def test_k3s_stand_in_rejects_reads_without_quorum(three: Cluster) -> None:
     three.stop("k3s2")
     three.stop("k3s3")
     with three.api() as api:
@@ -89,7 +89,7 @@ def test_without_quorum_nothing_is_read(three: Cluster) -> None:
     three.settles("k3s1", "k3s2", k3s3=False)
 
 
-def test_a_member_that_answers_elsewhere_is_not_ready(three: Cluster) -> None:
+def test_k3s_node_at_another_address_is_not_ready(three: Cluster) -> None:
     """Its node keeps the address at which its peers know it (k3s-io/k3s issue 2827)."""
     three.stop("k3s3")
     three.start("k3s3", **{"bind-address": "127.0.1.9"})
@@ -100,7 +100,7 @@ def test_a_member_that_answers_elsewhere_is_not_ready(three: Cluster) -> None:
 
 
 @pytest.mark.parametrize("wrong", ["another address", "another CA"])
-def test_a_member_under_another_certificate_is_not_ready(
+def test_k3s_node_with_another_certificate_is_not_ready(
     three: Cluster, wrong: str, tmp_path: Path
 ) -> None:
     three.stop("k3s3")
@@ -122,7 +122,7 @@ def test_a_member_under_another_certificate_is_not_ready(
         await_that(lambda: "certificate verify failed" in refusal())
 
 
-def test_a_member_that_hangs_is_not_ready_and_holds_nobody_up(three: Cluster) -> None:
+def test_hung_k3s_node_is_not_ready_and_does_not_delay_the_others(three: Cluster) -> None:
     three.freeze("k3s3")
     try:
         await_that(lambda: not three.ready("k3s1")["k3s3"])
@@ -134,7 +134,7 @@ def test_a_member_that_hangs_is_not_ready_and_holds_nobody_up(three: Cluster) ->
     three.settles()
 
 
-def test_a_start_at_another_address_is_refused(three: Cluster) -> None:
+def test_k3s_stand_in_refuses_to_start_at_a_changed_address(three: Cluster) -> None:
     three.stop("k3s3")
     three.members["k3s3"] = ELSEWHERE
     path = three.configure("k3s3")
@@ -164,7 +164,7 @@ def alone(tmp_path: Path) -> Cluster:
     return Cluster(tmp_path, Authority.make(tmp_path), 6443)
 
 
-def test_a_start_waits_for_an_address_and_not_for_ever(
+def test_k3s_stand_in_waits_a_limited_time_for_its_address(
     alone: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "ADDRESS_POLL_S", 0.01)
@@ -182,7 +182,7 @@ def test_a_start_waits_for_an_address_and_not_for_ever(
     assert time.monotonic() - began < CONVERGES_S
 
 
-def test_a_server_that_lost_its_own_address_counts_nobody(
+def test_k3s_server_that_lost_its_address_has_no_quorum(
     alone: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its peers would answer it, and refuse what comes from an address they do not know."""

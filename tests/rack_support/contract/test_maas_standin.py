@@ -47,7 +47,7 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[int, tupl
 @pytest.mark.parametrize(
     "exchange", HELD, ids=lambda exchange: f"{exchange.number} {exchange.title}"
 )
-def test_an_answer_is_the_recorded_one(
+def test_maas_stand_in_response_matches_the_recorded_one(
     exchange: Exchange, answers: dict[int, tuple[int, str, Any]]
 ) -> None:
     status, kind, body = answers[exchange.number]
@@ -55,7 +55,7 @@ def test_an_answer_is_the_recorded_one(
     assert excused(exchange, body) == excused(exchange, exchange.body)
 
 
-def test_what_differs_would_be_seen() -> None:
+def test_comparison_with_maas_recordings_detects_a_changed_response() -> None:
     """Only moments, the version and what the rack does not run may differ."""
     shown = next(each for each in HELD if each.title == "rackcontrollers")
     service = shown.body[0]["service_set"]
@@ -67,13 +67,13 @@ def test_what_differs_would_be_seen() -> None:
     assert excused(made, {**made.body, "subnet": None}) != excused(made, made.body)
 
 
-def test_every_endpoint_of_the_stand_in_stands_in_the_vendors_schema() -> None:
+def test_every_maas_stand_in_endpoint_is_in_the_vendors_schema() -> None:
     paths = json.loads(SCHEMA_FILE.read_text())["paths"]
     for endpoint in make_router().endpoints:
         operation = f"op-{endpoint.operation}" if endpoint.operation else ""
         assert endpoint.method.lower() in paths[f"/{endpoint.path}{operation}"], endpoint
 
 
-def test_every_call_of_the_driver_is_held() -> None:
+def test_every_maas_driver_call_has_a_recorded_response() -> None:
     held = {exchange.endpoint for exchange in HELD if exchange.status == 200}
     assert held >= set(maas_account.CALLED)

@@ -48,13 +48,13 @@ def test_a_reservation_reaches_dhcpd_and_outlives_a_restart(site: StandIn) -> No
     assert site.on_disk() == site.state
 
 
-def test_an_id_is_never_given_twice(site: StandIn) -> None:
+def test_maas_stand_in_never_reuses_an_id(site: StandIn) -> None:
     first = site.client().call("POST", "reservedips/", FORM)
     site.client().call("DELETE", f"reservedips/{first['id']}/")
     assert site.client().call("POST", "reservedips/", FORM)["id"] > first["id"]
 
 
-def test_a_refused_change_changes_nothing(site: StandIn) -> None:
+def test_rejected_maas_request_leaves_the_state_unchanged(site: StandIn) -> None:
     before = site.on_disk()
     with pytest.raises(Refusal, match="must be outside the dynamic range"):
         site.client().call("POST", "reservedips/", {**FORM, "ip": "10.77.0.205"})
@@ -69,7 +69,7 @@ def test_a_vlan_without_dhcp_has_no_hosts_and_no_range(site: StandIn) -> None:
     assert (found.hosts, found.ranges) == ((), ())
 
 
-def test_a_guest_whose_name_is_known_can_be_reserved_again(site: StandIn) -> None:
+def test_address_that_has_only_a_dns_record_can_be_reserved_again(site: StandIn) -> None:
     """An address that only a DNS record has is nobody else's."""
     client, k3s1 = site.client(), next(guest for guest in PVE.guests if guest.name == "k3s1")
     held = client.call("GET", "reservedips/")
@@ -81,7 +81,7 @@ def test_a_guest_whose_name_is_known_can_be_reserved_again(site: StandIn) -> Non
     assert hosts(site)[k3s1.mac] == (str(k3s1.address),)
 
 
-def test_dhcpd_that_does_not_start_again_is_told_in_the_journal(
+def test_failed_dhcpd_restart_is_logged_in_the_journal(
     site: StandIn, capsys: pytest.CaptureFixture[str]
 ) -> None:
     site.units.refusal = "Job for maas-dhcpd.service failed."
@@ -89,20 +89,20 @@ def test_dhcpd_that_does_not_start_again_is_told_in_the_journal(
     assert "not restarted: Job for maas-dhcpd.service failed." in capsys.readouterr().out
 
 
-def test_the_files_with_secrets_are_roots_alone(site: StandIn) -> None:
+def test_maas_files_with_secrets_are_readable_only_by_root(site: StandIn) -> None:
     site.client().call("POST", "reservedips/", FORM)
     assert stat.S_IMODE(site.layout.state.stat().st_mode) == 0o600
     assert stat.S_IMODE(site.layout.dhcpd_conf.stat().st_mode) == 0o640
 
 
-def test_a_damaged_state_stops_it_and_is_no_empty_one(site: StandIn) -> None:
+def test_maas_stand_in_refuses_to_start_with_a_damaged_state_file(site: StandIn) -> None:
     text = site.layout.state.read_text()
     site.layout.state.write_text(text[: len(text) // 2])
     with pytest.raises(ValueError):
         Store(site.layout.state)
 
 
-def test_a_failure_of_its_own_is_a_500_and_the_next_call_is_answered(
+def test_internal_maas_error_returns_500_and_the_next_request_succeeds(
     site: StandIn, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(site.units, "states", lambda *_: 1 / 0)
@@ -112,13 +112,13 @@ def test_a_failure_of_its_own_is_a_500_and_the_next_call_is_answered(
     assert site.client().call("GET", "subnets/")
 
 
-def test_monitor_starts_named_but_not_dhcpd(site: StandIn) -> None:
+def test_maas_service_monitor_starts_named_but_not_dhcpd(site: StandIn) -> None:
     site.units.states_of |= {NAMED: STOPPED, DHCPD: STOPPED}
     ServiceMonitor(site.maas).check()
     assert site.units.restarted == [NAMED]
 
 
-def test_hand_edit_lasts_until_a_controller_restarts(site: StandIn) -> None:
+def test_manual_dhcpd_edit_lasts_until_a_maas_controller_restarts(site: StandIn) -> None:
     monitor, conf = ServiceMonitor(site.maas), site.layout.dhcpd_conf
     monitor.check()
     conf.write_text(f"host x {{ hardware ethernet {MAC}; fixed-address {ADDRESS}; }}\n")
@@ -137,7 +137,7 @@ def test_dhcpd_is_not_configured_while_rackd_is_stopped(site: StandIn) -> None:
     assert not site.layout.dhcpd_conf.exists()
 
 
-def test_snippet_file_is_included(site: StandIn) -> None:
+def test_dhcpd_configuration_includes_the_snippet_file(site: StandIn) -> None:
     snippet = site.layout.dhcpd_conf.with_name(SNIPPET)
     snippet.touch()
     ServiceMonitor(site.maas).check()

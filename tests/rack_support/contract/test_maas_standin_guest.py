@@ -56,18 +56,18 @@ def settings(text: str) -> configparser.ConfigParser:
     return parser
 
 
-def test_the_service_imports_under_its_own_name_and_from_the_standard_library(guest: Path) -> None:
+def test_maas_stand_in_imports_with_only_the_standard_library(guest: Path) -> None:
     modules = python(guest, "import sys, standins.maas.daemon; print(*sys.modules)").split()
     assert not {"blackstart", "aiohttp", "cryptography", "requests"} & set(modules)
 
 
 @pytest.mark.parametrize("program", ["commands.maas", "importer"])
-def test_what_is_asked_often_imports_nothing_heavy(guest: Path, program: str) -> None:
+def test_frequently_run_maas_commands_import_no_slow_modules(guest: Path, program: str) -> None:
     code = f"import sys, standins.maas.{program}; print(*sys.modules)"
     assert not set(HEAVY) & set(python(guest, code).split())
 
 
-def test_commands_run_programs_that_there_are(guest: Path) -> None:
+def test_maas_command_wrappers_run_programs_that_exist(guest: Path) -> None:
     known = python(guest, "from standins.maas.__main__ import PROGRAMS; print(*PROGRAMS)").split()
     for path in ("usr/bin/maas", "usr/sbin/maas-reservation"):
         assert (guest / path).stat().st_mode & 0o777 == 0o755
@@ -78,7 +78,7 @@ def test_commands_run_programs_that_there_are(guest: Path) -> None:
     assert words[3] in known
 
 
-def test_units_are_those_of_the_deb_packages() -> None:
+def test_maas_stand_in_units_match_those_of_the_deb_packages() -> None:
     assert enabled_units() == (RACKD, REGIOND)
     dhcpd = settings((TREE / "etc/systemd/system" / DHCPD).read_text())
     assert dhcpd["Unit"]["BindsTo"] == RACKD
@@ -86,7 +86,7 @@ def test_units_are_those_of_the_deb_packages() -> None:
     assert (DHCP[0], DNS[0]) == (DHCPD, NAMED)
 
 
-def test_host_entries_are_forgotten_before_each_start_of_dhcpd() -> None:
+def test_dynamic_host_entries_are_removed_before_each_start_of_dhcpd() -> None:
     service = settings((TREE / "etc/systemd/system" / DHCPD).read_text())["Service"]
     program, leases = service["ExecStartPre"].split()
     assert program == f"/{CLEAN.relative_to(TREE)}"
@@ -102,7 +102,7 @@ def forget(text: str, directory: Path) -> str:
 
 
 @needs_leases
-def test_the_cleaned_lease_file_is_the_one_that_maas_left(tmp_path: Path) -> None:
+def test_cleaned_lease_file_matches_the_one_recorded_from_real_maas(tmp_path: Path) -> None:
     after = (CONTRACT / "dhcpd.leases.after-maas-clean").read_text()
     assert forget(LOG.read_text(), tmp_path) == after
     assert any(host.dynamic for host in read_leases(LOG.read_text()).hosts)
@@ -110,20 +110,20 @@ def test_the_cleaned_lease_file_is_the_one_that_maas_left(tmp_path: Path) -> Non
     assert read_leases(after).leases == read_leases(LOG.read_text()).leases
 
 
-def test_an_empty_lease_file_stays_empty_and_a_torn_entry_goes(tmp_path: Path) -> None:
+def test_lease_cleanup_keeps_an_empty_file_and_drops_a_truncated_entry(tmp_path: Path) -> None:
     assert forget("", tmp_path) == ""
     whole = "lease 10.77.0.200 {\n  binding state free;\n}\n"
     assert forget(f"{whole}host x {{\n  dynamic;\n", tmp_path) == whole
 
 
-def test_a_lease_file_that_is_not_there_stops_dhcpd(tmp_path: Path) -> None:
+def test_missing_lease_file_prevents_dhcpd_from_starting(tmp_path: Path) -> None:
     done = subprocess.run(
         ["sh", CLEAN, tmp_path / "none"], capture_output=True, check=False, timeout=20
     )
     assert done.returncode != 0
 
 
-def test_dhcpds_first_configuration_is_what_the_stand_in_would_write(
+def test_seeded_dhcpd_configuration_matches_what_the_maas_stand_in_generates(
     tmp_path: Path, pve_secrets: Path
 ) -> None:
     shipped = {
@@ -139,7 +139,7 @@ def test_dhcpds_first_configuration_is_what_the_stand_in_would_write(
     assert len(read_configuration(text).hosts) == 7
 
 
-def test_secrets_are_in_files_of_root_alone(pve_secrets: Path) -> None:
+def test_seeded_maas_secrets_are_readable_only_by_root(pve_secrets: Path) -> None:
     secrets = (ADMINISTRATOR.secret, ONLOOKER.secret, SETTINGS.omapi_secret, "PRIVATE KEY")
     for each in (*files_to_install(), *initial_snap_files(racks_state(), pve_secrets, "pve1")):
         if any(secret.encode() in each.content for secret in secrets):
@@ -157,7 +157,7 @@ class TestStatus:
         found.states_of |= {names[key]: state for key, state in states.items()}
         return [line.split() for line in maas_command.status_table_lines(found, self.NOW)]
 
-    def test_a_healthy_one(self) -> None:
+    def test_maas_status_lists_healthy_services_as_active(self) -> None:
         head, *rows = self.lines()
         assert head == ["Service", "Startup", "Current", "Since"]
         shown = {row[0]: row[1:] for row in rows}
@@ -174,7 +174,9 @@ class TestStatus:
             (UnitState("activating", "auto-restart"), "backoff"),
         ],
     )
-    def test_an_ill_one(self, state: UnitState, current: str) -> None:
+    def test_maas_status_shows_the_state_of_an_unhealthy_service(
+        self, state: UnitState, current: str
+    ) -> None:
         (row,) = (row for row in self.lines(dhcpd=state) if row[0] == "dhcpd")
         assert row == ["dhcpd", "enabled", current, "-"]
 
@@ -186,7 +188,7 @@ class TestStatus:
             ("", "-"),
         ],
     )
-    def test_since(self, since: str, said: str) -> None:
+    def test_maas_status_formats_the_start_time_of_a_service(self, since: str, said: str) -> None:
         row = next(
             row
             for row in self.lines(named=UnitState("active", "running", since))
@@ -194,12 +196,14 @@ class TestStatus:
         )
         assert " ".join(row[3:]) == said
 
-    def test_columns_stand_below_their_heads(self) -> None:
+    def test_maas_status_columns_align_with_their_headers(self) -> None:
         lines = list(maas_command.status_table_lines(FakeUnits(), self.NOW))
         begin = lines[0].index("Current")
         assert {line[begin - 2 : begin] for line in lines} == {"  "}
 
-    def test_other_words_are_refused(self, capsys: pytest.CaptureFixture[str]) -> None:
+    def test_maas_command_rejects_unsupported_arguments(
+        self, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         assert maas_command.main(["admin", "machines", "read"]) == 2
         assert "usage: maas status" in capsys.readouterr().err
 
@@ -211,7 +215,7 @@ printf 'Id=%s\\nActiveState=active\\nSubState=running\\nStateChangeTimestamp=\\n
 """
 
 
-def test_units_are_asked_in_one_call_and_a_refused_restart_says_why(
+def test_unit_states_are_queried_in_one_call_and_a_failed_restart_gives_its_reason(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     program = tmp_path / "systemctl"
@@ -237,7 +241,7 @@ def omshell(directory: Path, said: str) -> tuple[str, ...]:
     return ("sh", "-c", f"cat >{directory}/given; cat {directory}/said")
 
 
-def test_a_host_entry_is_made_when_dhcpd_itself_shows_it(tmp_path: Path) -> None:
+def test_omapi_host_entry_succeeds_when_dhcpd_confirms_it(tmp_path: Path) -> None:
     shell = omshell(tmp_path, MADE)
     omapi.add_host(MAC, ADDRESS, port=7911, secret="c2VjcmV0", omshell=shell)
     given = (tmp_path / "given").read_text().splitlines()
@@ -254,7 +258,7 @@ def test_a_host_entry_is_made_when_dhcpd_itself_shows_it(tmp_path: Path) -> None
         ("", "omshell said nothing of it"),
     ],
 )
-def test_one_that_was_not_made_is_told(
+def test_failed_omapi_host_entry_raises_with_the_reason(
     said: str, why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(omapi, "LISTENING_LIMIT_S", 0.6)
@@ -290,6 +294,6 @@ def test_a_reservation_becomes_dynamic_and_is_reserved_again(
     assert "already exists" in said.err
 
 
-def test_the_image_has_the_programs_that_are_needed() -> None:
+def test_rack_image_has_the_programs_that_the_maas_stand_in_needs() -> None:
     listed = (TREES.parent / "packages.txt").read_text().split()
     assert {"isc-dhcp-server", "python3", "systemd", "bind9"} <= set(listed)

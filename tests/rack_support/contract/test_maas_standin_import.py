@@ -60,7 +60,7 @@ def start(site: StandIn, wanted: Parameters = QUICK) -> None:
     site.maas.images.start()
 
 
-def test_an_import_replaces_files_and_hashes_are_those_of_the_disk(site: StandIn) -> None:
+def test_image_import_replaces_files_and_reports_their_real_hashes(site: StandIn) -> None:
     before = {path.name for path in site.layout.images_directory.iterdir()}
     start(site)
     site.until_imported()
@@ -78,7 +78,7 @@ def test_an_import_replaces_files_and_hashes_are_those_of_the_disk(site: StandIn
     assert all(len(sets) == 1 for sets in image_sets(site.client()).values())
 
 
-def test_imports_again_and_again_do_not_fill_the_disk(site: StandIn) -> None:
+def test_repeated_image_imports_do_not_fill_the_disk(site: StandIn) -> None:
     for _ in range(3):
         start(site)
         site.until_imported()
@@ -87,9 +87,7 @@ def test_imports_again_and_again_do_not_fill_the_disk(site: StandIn) -> None:
 
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_an_import_that_is_ended_leaves_sets_incomplete_and_says_so(
-    site: StandIn, end: str
-) -> None:
+def test_stopped_image_import_is_reported_as_incomplete(site: StandIn, end: str) -> None:
     start(site, SLOW)
     assert importing(site)
     if end == "stop":
@@ -113,7 +111,7 @@ def test_an_import_that_is_ended_leaves_sets_incomplete_and_says_so(
     assert whole(site) == [True] * 8
 
 
-def test_what_was_incomplete_when_the_process_died_with_the_daemon_stays_so(
+def test_incomplete_image_set_stays_incomplete_after_a_daemon_restart(
     tmp_path: Path,
 ) -> None:
     with standing_in(tmp_path / "one", racks_state()) as site:
@@ -126,7 +124,7 @@ def test_what_was_incomplete_when_the_process_died_with_the_daemon_stays_so(
         assert not importing(after)
 
 
-def test_a_second_import_waits_for_nobody_and_does_nothing(site: StandIn) -> None:
+def test_second_concurrent_image_import_returns_at_once_without_effect(site: StandIn) -> None:
     start(site, SLOW)
     first = site.maas.images._process
     site.client().call("POST", "boot-resources/?op=import")
@@ -134,7 +132,7 @@ def test_a_second_import_waits_for_nobody_and_does_nothing(site: StandIn) -> Non
     assert events(site) == ["Started importing of boot images from 1 source(s)."]
 
 
-def test_a_file_that_is_gone_or_short_makes_its_set_incomplete(site: StandIn) -> None:
+def test_missing_or_truncated_file_makes_its_image_set_incomplete(site: StandIn) -> None:
     first, second, *_ = sorted(site.layout.images_directory.glob("[12]-*-squashfs"))
     first.unlink()
     os.truncate(second, 100)
@@ -152,7 +150,9 @@ def test_a_file_that_is_gone_or_short_makes_its_set_incomplete(site: StandIn) ->
         ("{", "Expecting property name"),
     ],
 )
-def test_wrong_parameters_import_nothing_and_say_so(site: StandIn, text: str, said: str) -> None:
+def test_image_import_with_invalid_parameters_is_rejected(
+    site: StandIn, text: str, said: str
+) -> None:
     site.layout.image_sync_parameters_file.write_text(text)
     answer = site.maas.images
     answer.start()
@@ -161,7 +161,7 @@ def test_wrong_parameters_import_nothing_and_say_so(site: StandIn, text: str, sa
     assert whole(site) == [True] * 8
 
 
-def test_its_parameters_are_the_racks(tmp_path: Path) -> None:
+def test_image_import_parameters_come_from_a_file_or_the_defaults(tmp_path: Path) -> None:
     assert load_parameters(tmp_path / "none.json") == Parameters()
     (tmp_path / "some.json").write_text(SLOW.to_json())
     assert load_parameters(tmp_path / "some.json") == SLOW
@@ -177,12 +177,12 @@ def cgroup(directory: Path, limit: str, held: int, cached: int) -> Path:
     return directory
 
 
-def test_a_guest_s_memory_is_its_limit_and_what_the_host_cannot_take_back(tmp_path: Path) -> None:
+def test_guest_memory_is_read_as_the_cgroup_limit_and_unreclaimable_usage(tmp_path: Path) -> None:
     memory = GuestMemory(cgroup(tmp_path / "cgroup", str(384 * MIB), 90 * MIB, 50 * MIB))
     assert (memory.limit_bytes(), memory.used_bytes()) == (384 * MIB, 90 * MIB)
 
 
-def test_where_nothing_limits_it_nothing_is_held(tmp_path: Path) -> None:
+def test_image_import_allocates_no_memory_without_a_cgroup_limit(tmp_path: Path) -> None:
     """A share of a whole host would be an outage of its own."""
     wanted = Parameters(
         resources=1, concurrency=1, mib_each=1, memory_share=0.9, sync_s=0.1, hold_s=0
@@ -202,7 +202,7 @@ def resident(process: subprocess.Popen[str]) -> int:
     return int(found[1]) * 1024 if found else 0
 
 
-def test_memory_grows_to_its_share_is_held_and_is_given_back(tmp_path: Path) -> None:
+def test_image_import_allocates_holds_and_releases_its_share_of_memory(tmp_path: Path) -> None:
     """In small: a limit of 200 MiB of which 40 are taken, and a share of 0.6."""
     wanted = Parameters(
         resources=2, concurrency=2, mib_each=1, memory_share=0.6, sync_s=3, hold_s=2
@@ -236,14 +236,14 @@ def test_memory_grows_to_its_share_is_held_and_is_given_back(tmp_path: Path) -> 
     assert reports[-1] == {"done": True}
 
 
-def test_ballast_counts_what_it_holds() -> None:
+def test_memory_ballast_reports_its_allocated_size() -> None:
     ballast = Ballast()
     ballast.allocate_more(10 * MIB)
     ballast.allocate_more(-5)
     assert ballast.size == 10 * MIB
 
 
-def test_the_arithmetic_of_the_rack_holds() -> None:
+def test_image_import_exhausts_node_memory_only_if_the_maas_guest_is_oversized() -> None:
     """As ``imagesync`` explains it: harmless as it is, too much with ``memory: 2304``."""
     pve1 = PVE.machine("pve1")
     maas = next(guest for guest in PVE.guests if guest.role == "maas")

@@ -53,7 +53,7 @@ def whoami(site: StandIn, login: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("endpoint", CLOSED, ids=lambda each: f"{each.method} {path(each)}")
-def test_nobody_gets_nothing(site: StandIn, endpoint: Endpoint) -> None:
+def test_maas_stand_in_rejects_unauthenticated_requests(site: StandIn, endpoint: Endpoint) -> None:
     status, text = ask(site, endpoint.method, path(endpoint), None)
     assert (status, text) in (
         (401, "Forbidden"),
@@ -63,7 +63,7 @@ def test_nobody_gets_nothing(site: StandIn, endpoint: Endpoint) -> None:
 
 
 @pytest.mark.parametrize("endpoint", ADMINISTRATORS, ids=lambda e: f"{e.method} {path(e)}")
-def test_what_is_for_administrators_is_refused_to_others(site: StandIn, endpoint: Endpoint) -> None:
+def test_maas_admin_endpoints_reject_other_users(site: StandIn, endpoint: Endpoint) -> None:
     before = site.state
     status, text = ask(site, endpoint.method, path(endpoint), site.client(1)._oauth_header())
     assert (status, text) == (403, "This method is reserved for admin users.")
@@ -71,17 +71,17 @@ def test_what_is_for_administrators_is_refused_to_others(site: StandIn, endpoint
 
 
 @pytest.mark.parametrize("listed", EMPTY_FOR_OTHERS)
-def test_others_are_shown_less_and_not_refused(site: StandIn, listed: str) -> None:
+def test_maas_returns_filtered_results_to_non_admin_users(site: StandIn, listed: str) -> None:
     assert site.client(1).call("GET", listed) == []
 
 
-def test_all_addresses_are_for_administrators(site: StandIn) -> None:
+def test_only_maas_admins_can_list_all_ip_addresses(site: StandIn) -> None:
     with pytest.raises(Refusal, match=r"^403 Listing all IP addresses requires admin"):
         site.client(1).call("GET", "ipaddresses/?all=true")
     assert site.client(0).call("GET", "ipaddresses/?all=true") != []
 
 
-def test_the_right_login_is_taken_once(site: StandIn) -> None:
+def test_maas_accepts_a_valid_oauth_header_once_and_rejects_its_replay(site: StandIn) -> None:
     login = site.client()._oauth_header()
     assert whoami(site, login)[0] == 200
     status, text = whoami(site, login)
@@ -103,7 +103,9 @@ def test_the_right_login_is_taken_once(site: StandIn) -> None:
         (r"^OAuth", "Basic", "Forbidden"),
     ],
 )
-def test_each_part_of_a_login_counts(site: StandIn, old: str, new: str, said: str) -> None:
+def test_maas_rejects_an_oauth_header_with_any_wrong_field(
+    site: StandIn, old: str, new: str, said: str
+) -> None:
     login = site.client()._oauth_header()
     wrong, changes = re.subn(old, new, login)
     assert changes == 1
@@ -114,7 +116,9 @@ def test_each_part_of_a_login_counts(site: StandIn, old: str, new: str, said: st
 
 
 @pytest.mark.parametrize(("shift_s", "status"), [(290, 200), (-290, 200), (310, 401), (-310, 401)])
-def test_a_clock_may_be_wrong_by_300_s(site: StandIn, shift_s: float, status: int) -> None:
+def test_maas_login_tolerates_300_seconds_of_clock_skew(
+    site: StandIn, shift_s: float, status: int
+) -> None:
     site.shift_s = shift_s
     try:
         assert whoami(site, site.client()._oauth_header())[0] == status
@@ -122,6 +126,6 @@ def test_a_clock_may_be_wrong_by_300_s(site: StandIn, shift_s: float, status: in
         site.shift_s = 0.0
 
 
-def test_the_command_lines_client_shows_no_secret(site: StandIn) -> None:
+def test_maas_command_line_client_does_not_reveal_its_secret(site: StandIn) -> None:
     client: Client = site.client()
     assert client.secret not in repr(client)

@@ -43,7 +43,9 @@ def _tasks(site: SiteNode) -> dict[str, Finished]:
     return {f"{t.upid.kind}:{t.upid.subject}": t for t in site.node.tasks.finished()}
 
 
-def test_order_delays_and_a_failure_in_the_midst(site: SiteNode, waits: list[float]) -> None:
+def test_startall_follows_order_and_delays_and_continues_after_a_failed_guest(
+    site: SiteNode, waits: list[float]
+) -> None:
     """The very configuration of the recording, and the very log."""
     path = CAPTURES / "outage-configurations.txt"
     if not path.exists():
@@ -67,7 +69,9 @@ def test_order_delays_and_a_failure_in_the_midst(site: SiteNode, waits: list[flo
     assert "qmstart:118" not in tasks
 
 
-def test_guests_without_an_order_come_last_by_number(site: SiteNode, waits: list[float]) -> None:
+def test_startall_starts_guests_without_an_order_last_by_vmid(
+    site: SiteNode, waits: list[float]
+) -> None:
     _guest(site, 110)
     _guest(site, 105, "order=7")
     _guest(site, 101)
@@ -77,14 +81,14 @@ def test_guests_without_an_order_come_last_by_number(site: SiteNode, waits: list
     assert waits == [3, 3, 0, 3]  # silent default: three seconds after a VM
 
 
-def test_a_running_guest_is_left_alone(site: SiteNode, waits: list[float]) -> None:
+def test_startall_skips_a_running_guest(site: SiteNode, waits: list[float]) -> None:
     _guest(site, 101)
     site.runtime.start(101)
     assert _run(site, "start") == ("OK", [])
     assert "qmstart:101" not in _tasks(site)
 
 
-def test_it_waits_for_quorum(site: SiteNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startall_waits_for_quorum(site: SiteNode, monkeypatch: pytest.MonkeyPatch) -> None:
     _guest(site, 101)
     site.put(".members", members_file({"pve1": True, "pve2": False}, "pve1", quorate=False))
     monkeypatch.setattr(allguests, "QUORUM_POLL_S", 0.01)
@@ -118,7 +122,9 @@ def test_a_leftover_backup_lock_does_not_keep_a_guest_down(
     assert site.runtime.order == ["start 101"]
 
 
-def test_shutdown_in_reverse_order_by_force_if_need_be(site: SiteNode) -> None:
+def test_stopall_shuts_guests_down_in_reverse_order_and_forces_them_if_needed(
+    site: SiteNode,
+) -> None:
     for vmid, startup in ((101, "order=1,down=20"), (102, "order=2"), (103, "")):
         _guest(site, vmid, startup)
         site.runtime.start(vmid)

@@ -37,7 +37,9 @@ def recording() -> str:
     return path.read_text()
 
 
-def test_a_locked_guest_is_left_alone(guest: SiteNode, api: Api, recording: str) -> None:
+def test_proxmox_stand_in_rejects_operations_on_a_locked_guest(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     guest.guest(100, VM + "lock: backup\n")
     text = "VM is locked (backup)"
     assert text in recording
@@ -68,7 +70,9 @@ def test_a_shutdown_that_the_guest_ignores_fails(guest: SiteNode, api: Api) -> N
     assert guest.runtime.order == []
 
 
-def test_agent_texts(guest: SiteNode, api: Api, recording: str) -> None:
+def test_guest_agent_errors_match_the_recorded_proxmox_messages(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     stopped, silent = "VM 100 is not running", "QEMU guest agent is not running"
     assert f"500 Internal Server Error: {stopped}'" in recording
     assert f"500 Internal Server Error: {silent}'" in recording
@@ -80,7 +84,9 @@ def test_agent_texts(guest: SiteNode, api: Api, recording: str) -> None:
     assert api.call("GET", inside).reason == silent
 
 
-def test_interfaces_as_agent_and_container_give_them(site: SiteNode, api: Api) -> None:
+def test_vm_and_container_interfaces_are_returned_in_the_proxmox_format(
+    site: SiteNode, api: Api
+) -> None:
     site.guest(100, VM, running=True)
     site.guest(103, "hostname: ct\n", "lxc", running=True)
     eth0 = api.data("GET", f"{GUEST}/agent/network-get-interfaces")["result"][1]
@@ -94,13 +100,17 @@ def test_interfaces_as_agent_and_container_give_them(site: SiteNode, api: Api) -
     assert (inside["inet"], inside["hwaddr"]) == ("10.98.0.50/24", "bc:24:11:75:39:4c")
 
 
-def test_a_bridge_that_is_not_there(guest: SiteNode, api: Api, recording: str) -> None:
+def test_guest_start_fails_when_its_bridge_does_not_exist(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     assert "bridge 'vmbr77' does not exist" in recording
     guest.guest(100, VM + "net0: virtio=BC:24:11:00:00:01,bridge=vmbr77\n")
     assert api.task(f"{GUEST}/status/start") == "bridge 'vmbr77' does not exist"
 
 
-def test_accepted_is_not_done(guest: SiteNode, api: Api) -> None:
+def test_accepted_start_task_stays_running_until_the_guest_has_started(
+    guest: SiteNode, api: Api
+) -> None:
     guest.runtime.slow = threading.Event()
     upid = api.data("POST", f"{GUEST}/status/start")
     status = api.data("GET", f"/nodes/pve1/tasks/{upid}/status")
@@ -114,7 +124,7 @@ def test_accepted_is_not_done(guest: SiteNode, api: Api) -> None:
     assert api.data("GET", "/nodes/pve1/tasks")[0]["status"] == "OK"
 
 
-def test_a_task_whose_process_is_gone_is_lost_and_not_running(site: SiteNode, api: Api) -> None:
+def test_task_whose_process_died_is_not_reported_as_running(site: SiteNode, api: Api) -> None:
     upid = "UPID:pve1:0000008D:0005624F:6B005732:qmstart:100:root@pam:"
     log = site.node.layout.task_logs / "2" / upid
     log.parent.mkdir()
@@ -149,7 +159,9 @@ def test_a_detached_disk_is_kept_as_unused(guest: SiteNode, api: Api) -> None:
     assert (guest.store / "images/100/disk.raw").exists()
 
 
-def test_resources_lag_behind(guest: SiteNode, api: Api) -> None:
+def test_cluster_resources_show_a_new_guest_status_only_after_the_next_poll(
+    guest: SiteNode, api: Api
+) -> None:
     guest.measure()
     assert api.task(f"{GUEST}/status/start") == "OK"
     assert _resource(api)["status"] == "stopped"
@@ -158,7 +170,9 @@ def test_resources_lag_behind(guest: SiteNode, api: Api) -> None:
     assert _resource(api)["status"] == "running"
 
 
-def test_before_the_first_figures_everything_is_unknown(guest: SiteNode, api: Api) -> None:
+def test_cluster_resource_status_is_unknown_before_the_first_poll(
+    guest: SiteNode, api: Api
+) -> None:
     assert _resource(api)["status"] == "unknown"
     assert "name" not in _resource(api)
     assert api.data("GET", "/nodes")[0]["status"] == "unknown"
@@ -170,7 +184,9 @@ def _resource(api: Api) -> dict[str, object]:
     return dict(entries[0])
 
 
-def test_a_users_role_on_one_guest(site: SiteNode, api: Api, recording: str) -> None:
+def test_role_granted_on_one_guest_applies_only_to_that_guest(
+    site: SiteNode, api: Api, recording: str
+) -> None:
     site.guest(100, VM, running=True)
     site.guest(101, VM)
     accounts = site.etc_pve / "user.cfg"

@@ -153,7 +153,7 @@ def _headers(capture: Capture, api: Api) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("name", _replayed())
-def test_answer_is_as_recorded(
+def test_proxmox_stand_in_response_matches_the_recorded_one(
     name: str,
     site: SiteNode,
     recorded: Callable[[Capture], requests.Response],
@@ -195,7 +195,7 @@ def _comparable_part(capture: Capture) -> Any:
     return {**capture.body, "data": data}
 
 
-def test_bad_parameters_have_the_recorded_texts(site: SiteNode) -> None:
+def test_invalid_parameters_get_the_recorded_proxmox_error_messages(site: SiteNode) -> None:
     if not CAPTURES.exists():
         pytest.skip(ABSENT)
     capture = read_capture("400-bad-param.txt")
@@ -205,7 +205,7 @@ def test_bad_parameters_have_the_recorded_texts(site: SiteNode) -> None:
     assert refused.value.errors == capture.body["errors"]
 
 
-def test_the_vendors_own_answers_are_of_its_schema(
+def test_recorded_proxmox_responses_match_the_vendors_schema(
     vendor: dict[tuple[str, str], Schema],
 ) -> None:
     """Otherwise the validator, not the stand-in, would be what is wrong."""
@@ -230,7 +230,7 @@ def _method_of(capture: Capture, vendor: dict[tuple[str, str], Schema]) -> tuple
     raise AssertionError(f"{capture.name}: no method for {capture.method} {capture.path}")
 
 
-def test_a_difference_is_found() -> None:
+def test_comparison_with_proxmox_recordings_detects_a_changed_response() -> None:
     """The comparison itself, shown red."""
     theirs = {"data": [{"vmid": 100, "status": "stopped", "mem": 0}]}
     assert list(differences(theirs, json.loads(json.dumps(theirs)))) == []
@@ -243,7 +243,9 @@ def test_a_difference_is_found() -> None:
     assert list(differences(theirs, {"data": []}))
 
 
-def test_every_recording_is_accounted_for(capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_proxmox_recording_is_tested_or_explicitly_excluded(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     """A new recording must be held or be given a reason; the figures are printed."""
     if not CAPTURES.exists():
         pytest.skip(ABSENT)

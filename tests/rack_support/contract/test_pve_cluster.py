@@ -72,14 +72,14 @@ def pair(tmp_path: Path, pve_secrets: Path) -> Iterator[Pair]:
             yield pair
 
 
-def test_a_call_for_the_other_node_is_answered_by_it(pair: Pair) -> None:
+def test_api_request_for_another_node_is_proxied_to_that_node(pair: Pair) -> None:
     upid = pair.api.data("POST", "/nodes/pve2/qemu/101/status/start")
     assert upid.startswith("UPID:pve2:")
     assert pair.api.exit_status(upid) == "OK"
     assert list(pair.second.runtime.started_at) == [101]
 
 
-def test_refusals_of_the_other_node_are_passed_on_whole(pair: Pair) -> None:
+def test_errors_from_the_other_node_are_proxied_unchanged(pair: Pair) -> None:
     answer = pair.api.call("GET", "/nodes/pve2/qemu/999/config")
     text = "Configuration file 'nodes/pve2/qemu-server/999.conf' does not exist"
     assert (answer.status_code, answer.reason) == (500, text)
@@ -90,13 +90,13 @@ def test_refusals_of_the_other_node_are_passed_on_whole(pair: Pair) -> None:
     )
 
 
-def test_permission_is_checked_before_a_call_is_passed_on(pair: Pair) -> None:
+def test_permission_is_checked_before_a_request_is_proxied(pair: Pair) -> None:
     pair.second_server.close()
     answer = pair.api.anonymous().call("GET", "/nodes/pve2/status")
     assert (answer.status_code, answer.reason) == (401, "No ticket")
 
 
-def test_other_node_refuses_connections(pair: Pair) -> None:
+def test_proxied_request_returns_595_when_the_other_node_refuses_connections(pair: Pair) -> None:
     pair.second_server.close()
     answer = pair.api.call("GET", "/nodes/pve2/status")
     assert (answer.status_code, answer.reason) == (595, "Connection refused")
@@ -110,7 +110,9 @@ def test_other_node_refuses_connections(pair: Pair) -> None:
     ("number", "reason"),
     [(errno.EHOSTUNREACH, "No route to host"), (errno.ETIMEDOUT, "Connection timed out")],
 )
-def test_what_the_operating_system_says_of_a_dead_node(number: int, reason: str) -> None:
+def test_connection_errors_for_a_dead_node_match_the_recorded_proxmox_messages(
+    number: int, reason: str
+) -> None:
     key = aiohttp.client_reqrep.ConnectionKey("h", 1, True, True, None, None, None)
     refusal = unreachable(aiohttp.ClientConnectorError(key, OSError(number, "whatever")))
     assert (refusal.status, refusal.text, refusal.has_body) == (595, reason, False)
@@ -151,7 +153,9 @@ def test_certificate_names_the_node_and_its_address(pair: Pair) -> None:
     assert [str(address) for address in addresses] == [LOOPBACK["pve1"]]
 
 
-def test_dead_node_keeps_a_stale_face(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guests_of_a_dead_node_keep_a_stale_status_and_then_become_unknown(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Recorded in ``cluster-node-down.txt``."""
     pair.second.runtime.start(101)
     pair.gossip()
@@ -179,7 +183,7 @@ def _status(pair: Pair) -> dict[str, str]:
     return {e["id"]: e["status"] for e in pair.api.data("GET", "/cluster/resources")}
 
 
-def test_dead_node_has_the_keys_that_were_recorded(pair: Pair) -> None:
+def test_response_for_a_dead_node_has_the_same_keys_as_the_recorded_one(pair: Pair) -> None:
     path = CAPTURES / "cluster-node-down.txt"
     if not path.exists():
         pytest.skip(ABSENT)
@@ -191,7 +195,7 @@ def test_dead_node_has_the_keys_that_were_recorded(pair: Pair) -> None:
     assert ours == recorded
 
 
-def test_without_quorum_nothing_starts_and_nothing_is_written(pair: Pair) -> None:
+def test_guest_starts_and_configuration_writes_fail_without_quorum(pair: Pair) -> None:
     pair.members(online=False, quorate=False)
     guest = "/nodes/pve1/qemu/102"
     start = pair.api.call("POST", f"{guest}/status/start")
@@ -205,7 +209,7 @@ def test_without_quorum_nothing_starts_and_nothing_is_written(pair: Pair) -> Non
         assert "qemu-server/102.conf.tmp.133' - Permission denied" in recording
 
 
-def test_tasks_of_the_whole_cluster(pair: Pair) -> None:
+def test_cluster_task_list_includes_the_tasks_of_both_nodes(pair: Pair) -> None:
     there = pair.api.data("POST", "/nodes/pve2/qemu/101/status/start")
     here = pair.api.data("POST", "/nodes/pve1/qemu/102/status/start")
     for upid in (there, here):

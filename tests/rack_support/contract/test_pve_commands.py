@@ -74,7 +74,7 @@ def _recorded(recording: str, command: str, occurrence: int = 0) -> str:
     return re.split(r"(?<=rc=)(\d+)\n", parts[occurrence + 1])[0].removesuffix("rc=")
 
 
-def test_config_and_start(run: Run, recording: str) -> None:
+def test_qm_config_start_and_shutdown_print_the_recorded_output(run: Run, recording: str) -> None:
     assert run("qm config 116") == (0, _recorded(recording, "qm config 116"), "")
     assert run("qm start 116") == (0, "", "")
     assert run("qm list") == (0, LISTING, "")
@@ -84,7 +84,9 @@ def test_config_and_start(run: Run, recording: str) -> None:
     assert run("qm status 116") == (0, "status: stopped\n", "")
 
 
-def test_efi_disk_gone(run: Run, site: SiteNode, recording: str) -> None:
+def test_qm_start_fails_when_the_efi_disk_is_missing(
+    run: Run, site: SiteNode, recording: str
+) -> None:
     (site.store / "images/116/vm-116-disk-0.raw").unlink()
     text = _recorded(recording, "qm start 116", 1)
     assert run("qm start 116") == (255, "", text)
@@ -92,7 +94,7 @@ def test_efi_disk_gone(run: Run, site: SiteNode, recording: str) -> None:
     assert run("pvesm list local --vmid 116") == (0, listing, "")
 
 
-def test_no_efi_disk_configured(run: Run, recording: str) -> None:
+def test_qm_start_warns_when_no_efi_disk_is_configured(run: Run, recording: str) -> None:
     assert run("qm set 116 --delete efidisk0") == (
         0,
         _recorded(recording, "qm set 116 --delete efidisk0"),
@@ -102,21 +104,25 @@ def test_no_efi_disk_configured(run: Run, recording: str) -> None:
     assert "unused0: local:116/vm-116-disk-0.raw\n" in run("qm config 116")[1]
 
 
-def test_store_that_does_not_exist(run: Run, recording: str) -> None:
+def test_qm_set_rejects_storage_that_does_not_exist(run: Run, recording: str) -> None:
     code, out, err = run("qm set 116 --ide3 local-lvm:cloudinit")
     recorded = _recorded(recording, "qm set 116 --ide3 local-lvm:cloudinit").splitlines()
     assert code == 255
     assert sorted((out + err).splitlines()) == sorted(recorded)
 
 
-def test_lock_and_unlock(run: Run, site: SiteNode, recording: str) -> None:
+def test_qm_start_fails_for_a_locked_vm_until_it_is_unlocked(
+    run: Run, site: SiteNode, recording: str
+) -> None:
     site.guest(117, CONFIG + "lock: backup\n")
     assert run("qm start 117") == (255, "", _recorded(recording, "qm start 117"))
     assert run("qm unlock 117") == (0, "", "")
     assert run("qm start 117")[0] == 0
 
 
-def test_containers(run: Run, site: SiteNode) -> None:
+def test_pct_lists_containers_and_refuses_to_start_a_locked_or_missing_one(
+    run: Run, site: SiteNode
+) -> None:
     site.guest(103, "hostname: dns2\nlock: backup\n", "lxc")
     assert run("pct list") == (0, CONTAINERS, "")
     assert run("pct start 103") == (255, "", "CT is locked (backup)\n")
@@ -127,7 +133,9 @@ def test_containers(run: Run, site: SiteNode) -> None:
     )
 
 
-def test_stores(run: Run, site: SiteNode, recording: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pvesm_reports_unmounted_and_disabled_storage_as_recorded(
+    run: Run, site: SiteNode, recording: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     command = "pvesm status"
     srv = "dir: srv\n\tpath /srv/local\n\tcontent backup,images\n\tis_mountpoint yes\n"
     local = (site.etc_pve / "storage.cfg").read_text()
@@ -155,19 +163,21 @@ def _recorded_usage(storage: Storage, section: object) -> Space | None:
     return Space(**{name: size * 1024 for name, size in kib.items()})
 
 
-def test_a_wrong_value_is_named(run: Run) -> None:
+def test_qm_set_names_the_parameter_with_an_invalid_value(run: Run) -> None:
     code, _, err = run("qm set 116 --memory abc")
     assert code == 255
     assert err.startswith("400 Parameter verification failed.\nmemory: ")
 
 
-def test_no_cluster(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pvecm_status_fails_on_a_node_without_a_cluster(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(pvecm, "read_configuration", lambda _path: None)
     assert pvecm.main(["status"]) == 255
     assert "is this node part of a cluster?" in capsys.readouterr().err
 
 
-def test_a_store_on_another_node_only(site: SiteNode) -> None:
+def test_storage_restricted_to_another_node_is_unavailable(site: SiteNode) -> None:
     site.put("storage.cfg", "dir: far\n\tpath /far\n\tcontent images\n\tnodes pve2\n")
     with pytest.raises(Died, match="storage 'far' is not available on node 'pve1'"):
         site.node.storage.require_usable("far")

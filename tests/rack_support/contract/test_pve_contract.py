@@ -118,7 +118,7 @@ BREAKAGES: list[tuple[str, Any]] = [
 
 
 @pytest.mark.parametrize("breakage", BREAKAGES, ids=lambda b: b[0])
-def test_a_broken_answer_is_red(
+def test_schema_validation_rejects_a_corrupted_proxmox_response(
     subject: Subject, vendor: dict[tuple[str, str], Schema], breakage: tuple[str, Any]
 ) -> None:
     path = "/nodes/{node}/qemu/{vmid}/status/current"
@@ -144,7 +144,7 @@ OF_THE_CALL = {"node", "vmid", "delete", "digest", "revert", "force", "skiplock"
 
 
 @pytest.mark.parametrize("endpoint", ENDPOINTS, ids=lambda e: f"{e.method} {e.path}")
-def test_parameters_are_the_vendors(
+def test_stand_in_accepts_only_parameters_in_the_proxmox_schema(
     endpoint: Endpoint, vendor: dict[tuple[str, str], Schema]
 ) -> None:
     theirs = vendor[endpoint.method, endpoint.path]["parameters"].get("properties", {})
@@ -153,7 +153,7 @@ def test_parameters_are_the_vendors(
 
 
 @pytest.mark.parametrize("endpoint", ENDPOINTS, ids=lambda e: f"{e.method} {e.path}")
-def test_permission_is_the_vendors(
+def test_stand_in_requires_the_permissions_in_the_proxmox_schema(
     endpoint: Endpoint, vendor: dict[tuple[str, str], Schema]
 ) -> None:
     check = vendor[endpoint.method, endpoint.path].get("permissions", {}).get("check")
@@ -165,7 +165,7 @@ def test_permission_is_the_vendors(
 
 
 @pytest.mark.parametrize("kind", ["qemu", "lxc"])
-def test_keys_of_a_configuration_have_the_vendors_types(
+def test_guest_configuration_keys_have_the_types_in_the_proxmox_schema(
     kind: GuestKind, vendor: dict[tuple[str, str], Schema]
 ) -> None:
     method = vendor["PUT", f"/nodes/{{node}}/{kind}/{{vmid}}/config"]

@@ -76,14 +76,16 @@ quorum {
 """
 
 
-def test_table_of_members() -> None:
+def test_quorum_and_members_are_parsed_from_corosync_output() -> None:
     present = frozenset({0, 1, 2})
     assert parse_quorum(TABLE) == QuorumState(quorate=True, present=present)
     assert parse_quorum(ALONE) == QuorumState(quorate=False, present=frozenset({0, 1}))
     assert parse_quorum("Cannot initialize QUORUM service\n") == NO_QUORUM
 
 
-def test_configuration_and_members(tmp_path: Path) -> None:
+def test_cluster_members_combine_the_corosync_configuration_with_quorum_state(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "corosync.conf"
     assert read_configuration(path) is None
     path.write_text(CONFIGURATION)
@@ -101,7 +103,9 @@ def test_configuration_and_members(tmp_path: Path) -> None:
     assert not seen.quorate
 
 
-async def test_each_table_is_reported_and_the_end_is_no_quorum(tmp_path: Path) -> None:
+async def test_quorum_monitor_reports_each_update_and_no_quorum_when_it_exits(
+    tmp_path: Path,
+) -> None:
     tables = tmp_path / "tables"
     tables.write_text(TABLE + ALONE)
     reported: list[QuorumState] = []
@@ -120,7 +124,7 @@ async def test_each_table_is_reported_and_the_end_is_no_quorum(tmp_path: Path) -
     assert reported == [parse_quorum(TABLE), parse_quorum(ALONE), NO_QUORUM]
 
 
-async def test_a_change_that_the_monitor_misses_is_seen_by_the_next(tmp_path: Path) -> None:
+async def test_quorum_change_that_one_monitor_misses_is_seen_by_the_next(tmp_path: Path) -> None:
     tables = tmp_path / "tables"
     tables.write_text(ALONE)
     reported: list[QuorumState] = []
@@ -136,7 +140,7 @@ async def test_a_change_that_the_monitor_misses_is_seen_by_the_next(tmp_path: Pa
     assert NO_QUORUM not in reported
 
 
-async def test_corosync_that_is_not_there_is_no_quorum() -> None:
+async def test_missing_corosync_is_reported_as_no_quorum() -> None:
     reported: list[QuorumState] = []
     watching = asyncio.create_task(watch_quorum(reported.append, ("/nonexistent/tool",)))
     await asyncio.sleep(0.2)

@@ -35,12 +35,12 @@ def _program(home: Path, start: str = "true", status: str = STOPPED) -> ProgramR
     return ProgramRuntime(path)
 
 
-def test_vitals_of_all_in_one_call(tmp_path: Path) -> None:
+def test_status_of_all_guests_is_read_in_one_call(tmp_path: Path) -> None:
     assert _program(tmp_path, status=RUNNING).vitals() == {100: Vitals(True, 7, 3, 4096)}
     assert (tmp_path / "calls").read_text() == "status\n"
 
 
-def test_start_is_over_once_the_guest_runs(tmp_path: Path) -> None:
+def test_guest_start_returns_once_the_guest_is_running(tmp_path: Path) -> None:
     later = f"sleep 0.7; echo '{RUNNING}' >{tmp_path}/new; mv {tmp_path}/new {tmp_path}/status"
     spawn = f"({later}) >/dev/null 2>&1 &"
     _program(tmp_path, start=spawn).start(100)
@@ -57,7 +57,7 @@ def test_start_of_a_guest_that_dies_at_once_fails(
         _program(tmp_path, start="echo no disk >&2; exit 1").start(100)
 
 
-def test_other_verbs(tmp_path: Path) -> None:
+def test_guest_runtime_returns_agent_shutdown_interface_and_stop_results(tmp_path: Path) -> None:
     program = _program(tmp_path)
     assert program.agent_answers(100)
     assert not program.shutdown(100, 5)
@@ -67,12 +67,14 @@ def test_other_verbs(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("status", ["", "no json"])
-def test_nonsense_is_an_error_and_not_a_stopped_guest(tmp_path: Path, status: str) -> None:
+def test_unparsable_guest_status_raises_instead_of_meaning_stopped(
+    tmp_path: Path, status: str
+) -> None:
     with pytest.raises(Died, match="unexpected answer of the guest program"):
         _program(tmp_path, status=status).vitals()
 
 
-def test_a_program_that_hangs_or_is_not_there(
+def test_hung_or_missing_guest_runtime_program_raises_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runtime, "OBSERVE_TIMEOUT_S", 0.2)

@@ -32,7 +32,7 @@ memory: 128
 words = st.text(st.characters(codec="ascii", exclude_categories=["Cc"]), max_size=20)
 
 
-def test_sections_and_description() -> None:
+def test_guest_config_parser_separates_description_pending_changes_and_snapshots() -> None:
     config = parse_config("qemu", FILE)
     assert config.values["description"] == "what it is for:\nsecond line"
     assert config.has_agent
@@ -44,14 +44,14 @@ def test_sections_and_description() -> None:
     assert config.values["cores"] == "2"  # not the snapshot's
 
 
-def test_volumes_in_use() -> None:
+def test_guest_config_lists_the_drives_and_bridges_in_use() -> None:
     drives = list(parse_config("qemu", FILE).drives())
     assert [drive.key for drive in drives] == ["ide3", "scsi0"]
     assert [drive.is_cloud_init for drive in drives] == [True, False]
     assert list(parse_config("qemu", FILE).bridges()) == ["vmbr0"]
 
 
-def test_types_are_the_vendors() -> None:
+def test_guest_config_values_have_the_same_types_as_in_proxmox() -> None:
     config = parse_config("qemu", FILE)
     typed = config.to_api_types(config.values)
     assert (typed["memory"], typed["cores"], typed["agent"]) == (
@@ -63,21 +63,21 @@ def test_types_are_the_vendors() -> None:
     assert container.to_api_types(container.values) == {"memory": 192, "onboot": 1, "hostname": "a"}
 
 
-def test_a_written_file_reads_the_same() -> None:
+def test_guest_config_survives_a_write_and_read_round_trip() -> None:
     config = parse_config("qemu", FILE)
     assert format_config(config) == FILE
     assert parse_config("qemu", format_config(config)) == config
 
 
 @given(st.lists(words, min_size=1, max_size=3))
-def test_any_description_survives(lines: list[str]) -> None:
+def test_any_guest_description_survives_a_write_and_read_round_trip(lines: list[str]) -> None:
     text = "\n".join(lines).strip("\n")
     config = GuestConfig("qemu", {"description": text, "memory": "1"})
     again = parse_config("qemu", format_config(config))
     assert again.values.get("description", "") == text
 
 
-def test_startup_and_sizes() -> None:
+def test_startup_options_and_disk_sizes_are_parsed() -> None:
     assert parse_startup("order=1,up=5,down=30") == Startup(1, 5, 30)
     assert parse_startup("7") == Startup(7)
     assert (size_bytes("528K"), size_bytes("1.5G"), size_bytes("?")) == (540672, 1610612736, 0)

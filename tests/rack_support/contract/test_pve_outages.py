@@ -56,7 +56,9 @@ def _declare_srv(site: SiteNode, more: str = "") -> None:
     )
 
 
-def test_efi_disk_file_gone(guest: SiteNode, api: Api, recording: str) -> None:
+def test_start_task_fails_when_the_efi_disk_file_is_missing(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     (guest.store / "images/116/vm-116-disk-0.raw").unlink()
     text = "volume 'local:116/vm-116-disk-0.raw' does not exist"
     assert text in recording
@@ -66,7 +68,7 @@ def test_efi_disk_file_gone(guest: SiteNode, api: Api, recording: str) -> None:
     assert [volume["volid"] for volume in volumes] == ["local:116/vm-116-disk-1.raw"]
 
 
-def test_no_efi_disk_configured_is_a_success_with_a_warning(
+def test_start_task_succeeds_with_a_warning_when_no_efi_disk_is_configured(
     guest: SiteNode, api: Api, recording: str
 ) -> None:
     guest.guest(116, UEFI.format(efi=""))
@@ -79,7 +81,9 @@ def test_no_efi_disk_configured_is_a_success_with_a_warning(
     assert api.data("GET", f"{GUEST}/status/current")["status"] == "running"
 
 
-def test_store_that_does_not_exist(guest: SiteNode, api: Api, recording: str) -> None:
+def test_start_task_fails_when_the_storage_does_not_exist(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     text = "storage 'local-lvm' does not exist"
     assert text in recording
     guest.guest(116, UEFI.format(efi=EFI).replace("scsi0: local:", "scsi0: local-lvm:"))
@@ -89,7 +93,9 @@ def test_store_that_does_not_exist(guest: SiteNode, api: Api, recording: str) ->
         guest.change(116, ide3="local-lvm:cloudinit,media=cdrom")
 
 
-def test_cloud_init_drive_needs_its_store_only(guest: SiteNode, api: Api) -> None:
+def test_cloud_init_drive_needs_its_storage_but_no_existing_volume(
+    guest: SiteNode, api: Api
+) -> None:
     drive = "ide3: local:116/vm-116-cloudinit.qcow2,media=cdrom\n"
     guest.guest(116, UEFI.format(efi=EFI) + drive)
     assert api.task(f"{GUEST}/status/start") == "OK"
@@ -99,7 +105,9 @@ def test_cloud_init_drive_needs_its_store_only(guest: SiteNode, api: Api) -> Non
     assert api.task(f"{GUEST}/status/start") == "storage 'local-lvm' does not exist"
 
 
-def test_mount_of_a_store_gone(guest: SiteNode, api: Api, recording: str) -> None:
+def test_unmounted_storage_is_inactive_and_its_guest_cannot_start(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     assert MOUNT_GONE in recording
     _declare_srv(guest)
     guest.guest(118, "scsi0: srv:118/vm-118-disk-0.raw,size=1G\n")
@@ -123,7 +131,7 @@ def _store(api: Api, name: str) -> dict[str, object]:
     return {it["storage"]: it for it in api.data("GET", "/nodes/pve1/storage")}[name]
 
 
-def test_mounted_store_is_active_and_without_is_mountpoint_it_always_is(
+def test_directory_storage_needs_a_mount_only_if_is_mountpoint_is_set(
     site: SiteNode, api: Api
 ) -> None:
     other = site.store.parent / "other"
@@ -139,7 +147,9 @@ def test_mounted_store_is_active_and_without_is_mountpoint_it_always_is(
     assert _store(api, "other")["active"] == 1
 
 
-def test_store_disabled(guest: SiteNode, api: Api, recording: str) -> None:
+def test_disabled_storage_is_inactive_and_its_guest_cannot_start(
+    guest: SiteNode, api: Api, recording: str
+) -> None:
     text = "storage 'srv' is disabled"
     assert text in recording
     _declare_srv(guest, "\tdisable\n")
@@ -151,7 +161,7 @@ def test_store_disabled(guest: SiteNode, api: Api, recording: str) -> None:
     assert [entry["storage"] for entry in enabled] == ["local"]
 
 
-def test_killed_guest_is_simply_stopped(guest: SiteNode, api: Api) -> None:
+def test_killed_guest_is_shown_as_stopped_without_a_task(guest: SiteNode, api: Api) -> None:
     assert api.task(f"{GUEST}/status/start") == "OK"
     before = api.data("GET", "/nodes/pve1/tasks")
     guest.runtime.started_at.clear()
@@ -161,7 +171,7 @@ def test_killed_guest_is_simply_stopped(guest: SiteNode, api: Api) -> None:
     assert api.data("GET", "/nodes/pve1/tasks") == before
 
 
-def test_guests_that_no_backup_covers(guest: SiteNode, api: Api) -> None:
+def test_api_lists_guests_that_no_backup_job_covers(guest: SiteNode, api: Api) -> None:
     guest.guest(117, "name: d\n")
     missing = api.data("GET", "/cluster/backup-info/not-backed-up")
     assert sorted(entry["vmid"] for entry in missing) == [116, 117]

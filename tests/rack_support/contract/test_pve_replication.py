@@ -82,7 +82,7 @@ def _is(file: Path, content: str | None) -> bool:
     return (file.read_text() if file.exists() else None) == content
 
 
-def test_writes_and_deletions_arrive_within_the_promise(cluster: Cluster) -> None:
+def test_cluster_writes_and_deletions_replicate_within_the_time_limit(cluster: Cluster) -> None:
     for node in cluster:
         node.look_s = LOOK_S
     _start(cluster)
@@ -101,7 +101,7 @@ def test_writes_and_deletions_arrive_within_the_promise(cluster: Cluster) -> Non
         print(f"{here.name}: created {took:.2f} s, changed {changed:.2f} s, gone {gone:.2f} s")
 
 
-def test_seeds_of_both_nodes_are_united(cluster: Cluster) -> None:
+def test_initial_cluster_files_of_both_nodes_are_merged(cluster: Cluster) -> None:
     for node in cluster:
         seed = node.config / f"nodes/{node.name}/qemu-server"
         seed.mkdir(parents=True)
@@ -115,7 +115,7 @@ def test_seeds_of_both_nodes_are_united(cluster: Cluster) -> None:
         assert _reads(node, "storage.cfg", "dir: local\n")
 
 
-def test_what_belongs_to_a_node_stays_there(cluster: Cluster) -> None:
+def test_node_local_files_are_not_replicated(cluster: Cluster) -> None:
     _start(cluster)
     first, second = cluster
     for node in cluster:
@@ -129,7 +129,7 @@ def test_what_belongs_to_a_node_stays_there(cluster: Cluster) -> None:
     assert not (second.config / ".only-here").exists()
 
 
-def test_without_quorum_it_is_closed_and_says_so(cluster: Cluster) -> None:
+def test_cluster_file_system_is_read_only_and_reports_it_without_quorum(cluster: Cluster) -> None:
     _start(cluster)
     first, second = cluster
     second.kill()
@@ -144,7 +144,7 @@ def test_without_quorum_it_is_closed_and_says_so(cluster: Cluster) -> None:
     print(f"closed {took:.2f} s after quorum was lost")
 
 
-def test_whoever_finds_it_closed_is_told_why(tmp_path: Path) -> None:
+def test_members_file_shows_lost_quorum_before_the_mount_turns_read_only(tmp_path: Path) -> None:
     """``.members`` says that there is no quorum before the mount shows it, not a moment later."""
     told: list[tuple[bool, int]] = []
 
@@ -172,7 +172,7 @@ def test_whoever_finds_it_closed_is_told_why(tmp_path: Path) -> None:
     assert told == [(True, 1), (False, 0)]
 
 
-def test_power_cut_leaves_no_torn_file(cluster: Cluster) -> None:
+def test_power_cut_leaves_no_partly_written_cluster_file(cluster: Cluster) -> None:
     """ext4 may leave a file empty or old; what counts after a boot is the file of all versions."""
     _start(cluster)
     first, second = cluster
@@ -202,7 +202,7 @@ def test_last_write_before_an_orderly_stop_is_kept(cluster: Cluster) -> None:
     assert _reads(first, VM, "name: last words\n")
 
 
-def test_stranger_without_corosyncs_key_is_not_heard(cluster: Cluster) -> None:
+def test_replication_ignores_a_peer_without_the_corosync_key(cluster: Cluster) -> None:
     first, second = cluster
     (second.directory / "keys/authkey").write_bytes(b"x" * 128)
     for node in cluster:
@@ -214,7 +214,7 @@ def test_stranger_without_corosyncs_key_is_not_heard(cluster: Cluster) -> None:
     assert not (first.config / VM).exists()
 
 
-async def test_a_caller_ends_even_when_its_connection_fails_at_that_moment(
+async def test_replication_task_can_be_cancelled_while_its_connection_fails(
     tmp_path: Path, pve_secrets: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Before Python 3.12 ``asyncio.wait_for`` then hides the end of its task."""
@@ -238,7 +238,7 @@ async def test_a_caller_ends_even_when_its_connection_fails_at_that_moment(
     assert done == set(calling)
 
 
-def test_figures_travel_with_the_configuration(cluster: Cluster) -> None:
+def test_guest_statistics_replicate_to_the_other_node(cluster: Cluster) -> None:
     _start(cluster)
     first, second = cluster
 
@@ -254,7 +254,7 @@ def test_figures_travel_with_the_configuration(cluster: Cluster) -> None:
     }
 
 
-def test_it_hangs_while_the_nodes_name_is_a_loopback_address(
+def test_cluster_file_system_waits_while_the_hostname_resolves_to_loopback(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     answers = iter([["127.0.1.1"], ["127.0.1.1", "::1"], ["10.77.0.11"]])

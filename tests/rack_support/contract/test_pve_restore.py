@@ -56,7 +56,9 @@ def backup_file(site: SiteNode, archive: str) -> Path:
     return site.store / "dump" / archive.rpartition("/")[2]
 
 
-def test_restored_started_asked_and_destroyed(run: Run, site: SiteNode, archive: str) -> None:
+def test_vm_can_be_restored_started_queried_and_destroyed(
+    run: Run, site: SiteNode, archive: str
+) -> None:
     (site.node.layout.interfaces / "bsrx1").mkdir()
     code, _, errors = run(CREATE.format(archive, CARD))
     assert (code, errors) == (0, "")
@@ -84,7 +86,9 @@ def test_restored_started_asked_and_destroyed(run: Run, site: SiteNode, archive:
     assert images(site) == []
 
 
-def test_a_guest_without_an_agent_that_answers(run: Run, site: SiteNode, archive: str) -> None:
+def test_qm_guest_exec_fails_without_a_running_guest_agent(
+    run: Run, site: SiteNode, archive: str
+) -> None:
     site.guest(101, "memory: 256\n", running=True)
     site.guest(102, "agent: 1\n", running=True)
     site.runtime.silent.add(102)
@@ -92,14 +96,16 @@ def test_a_guest_without_an_agent_that_answers(run: Run, site: SiteNode, archive
     assert run("qm guest exec 102 -- true")[2] == "QEMU guest agent is not running\n"
 
 
-def test_an_id_that_another_guest_has(run: Run, site: SiteNode, archive: str) -> None:
+def test_restore_rejects_a_vmid_that_is_in_use(run: Run, site: SiteNode, archive: str) -> None:
     site.put("nodes/pve2/lxc/9000.conf", "hostname: dns2\n")
     refused = "unable to restore VM 9000 - CT 9000 already exists on node 'pve2'\n"
     assert run(CREATE.format(archive, CARD)) == (255, "", refused)
     assert not config(site).exists()
 
 
-def test_a_backup_that_is_not_there_or_has_no_room(run: Run, site: SiteNode, archive: str) -> None:
+def test_restore_fails_for_a_missing_backup_or_unsuitable_storage(
+    run: Run, site: SiteNode, archive: str
+) -> None:
     gone = archive.replace("-100-", "-999-")
     assert run(CREATE.format(gone, CARD)) == (255, "", f"volume '{gone}' does not exist\n")
     assert not config(site).exists()
@@ -109,7 +115,7 @@ def test_a_backup_that_is_not_there_or_has_no_room(run: Run, site: SiteNode, arc
 
 
 @pytest.mark.parametrize("missing", [40, 10**9])
-def test_a_backup_that_was_cut_off_leaves_an_empty_guest(
+def test_restore_of_a_truncated_backup_fails_and_leaves_an_empty_vm(
     run: Run, site: SiteNode, archive: str, missing: int
 ) -> None:
     """The vendor's ``qm`` leaves it as well, without a description."""
@@ -124,7 +130,9 @@ def test_a_backup_that_was_cut_off_leaves_an_empty_guest(
     assert images(site) == []
 
 
-def test_disks_that_no_configuration_names(run: Run, site: SiteNode) -> None:
+def test_qm_destroy_removes_its_unreferenced_disks_and_respects_protection(
+    run: Run, site: SiteNode
+) -> None:
     site.guest(9000, EMPTY)
     site.disk("9000/vm-9000-disk-0.raw")
     site.disk("100/vm-100-disk-0.raw")
@@ -138,7 +146,9 @@ def test_disks_that_no_configuration_names(run: Run, site: SiteNode) -> None:
         site.node.guests.config(site.node.guests.guest_on_this_node(9000, "qemu"))
 
 
-def test_a_container(run: Run, site: SiteNode) -> None:
+def test_container_is_restored_and_a_failed_restore_leaves_no_configuration(
+    run: Run, site: SiteNode
+) -> None:
     archive = archived(site, "lxc", 103, CT)
     (site.node.layout.interfaces / "bsrx1").mkdir()
     card = "name=eth0,hwaddr=BC:24:11:00:00:01,ip=dhcp,bridge=bsrx1"
@@ -159,7 +169,7 @@ def test_a_container(run: Run, site: SiteNode) -> None:
     assert not (site.etc_pve / "nodes/pve1/lxc/9000.conf").exists(), "the vendor's pct keeps none"
 
 
-def test_the_agent_takes_one_mebibyte_of_input(
+def test_guest_agent_input_is_limited_to_one_mebibyte(
     run: Run, site: SiteNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def given(option: str, data: bytes) -> tuple[int, str]:

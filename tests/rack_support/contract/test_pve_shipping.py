@@ -32,30 +32,32 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize("program", [f"commands.{name}" for name in COMMANDS] + ["allguests"])
-def test_commands_import_nothing_heavy(machine: Path, program: str) -> None:
+def test_proxmox_stand_in_commands_import_no_slow_modules(machine: Path, program: str) -> None:
     """Under emulation an import costs: asyncio alone half a second."""
     code = f"import sys, pve.{program}; print(*sys.modules)"
     assert not set(HEAVY) & set(python(machine, code).split())
 
 
-def test_first_stage_of_the_cluster_file_system_imports_nothing_heavy(machine: Path) -> None:
+def test_first_stage_of_the_cluster_file_system_imports_no_slow_modules(machine: Path) -> None:
     code = "import sys, pve.replication.daemon; print(*sys.modules)"
     assert not set(HEAVY) & set(python(machine, code).split())
 
 
-def test_services_import_under_their_own_name(machine: Path) -> None:
+def test_proxmox_stand_in_services_import_as_a_standalone_package(machine: Path) -> None:
     code = "import sys, pve.daemon, pve.replication.service; print(*sys.modules)"
     assert "blackstart" not in python(machine, code).split()
 
 
 @pytest.mark.parametrize("program", COMMANDS)
-def test_command_runs_the_package(machine: Path, program: str) -> None:
+def test_proxmox_command_wrapper_is_executable_and_runs_the_stand_in(
+    machine: Path, program: str
+) -> None:
     script = next((machine / "usr").glob(f"*bin/{program}"))
     assert script.stat().st_mode & 0o777 == 0o755
     assert f"python3 -m pve {program} " in script.read_text()
 
 
-def test_every_unit_starts_a_program_that_there_is(machine: Path) -> None:
+def test_every_proxmox_stand_in_unit_starts_a_program_that_exists(machine: Path) -> None:
     units = sorted((machine / "usr/lib/systemd/system").glob("*.service"))
     assert tuple(unit.name for unit in units) == enabled_units()
     programs_there = python(machine, "from pve.__main__ import PROGRAMS; print(*PROGRAMS)")
@@ -69,7 +71,9 @@ def test_every_unit_starts_a_program_that_there_is(machine: Path) -> None:
         assert (machine / target.lstrip("/")).exists()
 
 
-def test_first_accounts_open_the_right_doors(tmp_path: Path, pve_secrets: Path) -> None:
+def test_seeded_proxmox_tokens_have_the_intended_permissions(
+    tmp_path: Path, pve_secrets: Path
+) -> None:
     first = cluster_files(pve_secrets, TOPOLOGY)
     assert first == cluster_files(pve_secrets, TOPOLOGY)  # the same on every hypervisor
     for shipped in first:
@@ -89,7 +93,7 @@ def test_first_accounts_open_the_right_doors(tmp_path: Path, pve_secrets: Path) 
             owner(token, value)
 
 
-def test_secrets_are_kept_as_hashes_and_closed(pve_secrets: Path) -> None:
+def test_proxmox_secrets_are_stored_hashed_in_private_files(pve_secrets: Path) -> None:
     token = (pve_secrets / "pve-token").read_bytes().strip()
     for shipped in (*cluster_files(pve_secrets, TOPOLOGY), *files_to_install()):
         assert token not in shipped.content, shipped.path

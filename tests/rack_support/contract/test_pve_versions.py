@@ -57,7 +57,9 @@ def tell(here: Machine, there: Machine) -> None:
 
 @settings(max_examples=30, deadline=None)
 @given(steps=steps)
-def test_the_last_write_is_on_both_nodes(steps: list[tuple[int, str, bool, bool]]) -> None:
+def test_last_write_to_a_cluster_file_wins_on_both_nodes(
+    steps: list[tuple[int, str, bool, bool]],
+) -> None:
     with tempfile.TemporaryDirectory() as home:
         nodes = [Machine(Path(home) / name, number) for number, name in enumerate(NODES)]
         expected: dict[str, str] = {}
@@ -73,7 +75,7 @@ def test_the_last_write_is_on_both_nodes(steps: list[tuple[int, str, bool, bool]
             assert nodes[0].files() == nodes[1].files() == expected
 
 
-def test_writes_of_both_at_the_same_time_end_alike(tmp_path: Path) -> None:
+def test_concurrent_writes_on_two_nodes_converge(tmp_path: Path) -> None:
     one, other = Machine(tmp_path / "1", 0), Machine(tmp_path / "2", 1)
     one.write("a.cfg", "one")
     other.write("a.cfg", "other")
@@ -82,7 +84,7 @@ def test_writes_of_both_at_the_same_time_end_alike(tmp_path: Path) -> None:
     assert one.files() == other.files() == {"a.cfg": "other"}
 
 
-def test_a_half_written_file_is_not_passed_on(tmp_path: Path) -> None:
+def test_partly_written_file_is_not_replicated(tmp_path: Path) -> None:
     node = Machine(tmp_path, 0)
     file = tmp_path / "config/a.cfg"
     file.write_text("ha")

@@ -41,7 +41,7 @@ def home(tmp_path: Path) -> Path:
     return path
 
 
-def test_a_cluster_is_ready_with_its_token_its_quorum_and_its_nodes(
+def test_rack_cluster_is_ready_only_with_a_valid_token_quorum_and_all_nodes(
     home: Path, tmp_path: Path
 ) -> None:
     with cluster(tmp_path) as made:

@@ -24,7 +24,7 @@ def at(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.filterwarnings("error::pytest.PytestUnraisableExceptionWarning")
-def test_a_socket_on_which_nobody_answers_is_closed(
+def test_rack_client_closes_its_socket_when_the_controller_does_not_respond(
     at: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Python tells of one that is left open at the end of a drill, as a warning of ours."""
@@ -38,7 +38,7 @@ def test_a_socket_on_which_nobody_answers_is_closed(
     assert now.kvm, "the record says so, also to users whom the controller does not answer"
 
 
-async def test_an_answer_and_a_refusal(at: Path) -> None:
+async def test_rack_client_returns_responses_and_raises_on_controller_errors(at: Path) -> None:
     async def machines(_: web.Request) -> web.Response:
         return web.json_response({"machines": {}})
 

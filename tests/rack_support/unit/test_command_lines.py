@@ -23,7 +23,7 @@ def words(*, kvm: bool = False) -> list[str]:
     return command_line(PVE.machine("nas1"), boot)
 
 
-def test_the_emulated_processor_lacks_what_qemu_gets_wrong() -> None:
+def test_emulated_cpu_omits_features_that_qemu_emulates_incorrectly() -> None:
     assert "cx16=off" in words()[words().index("-cpu") + 1]
     assert words(kvm=True)[words(kvm=True).index("-cpu") + 1] == "host"
 
@@ -42,7 +42,7 @@ def test_an_emulated_machine_finds_its_devices_with_one_processor() -> None:
     assert 'echo 1 >"$processor"' in init.split("insmod")[0], "else it would keep only one"
 
 
-def test_the_image_is_never_written() -> None:
+def test_qemu_never_writes_to_the_base_image() -> None:
     drives = [word for word in words() if word.startswith("driver=")]
     for drive in drives:
         writable = "read-only=off" in drive
@@ -57,7 +57,7 @@ def test_disks_come_in_the_order_that_the_initramfs_expects() -> None:
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
-def test_a_topology_keeps_within_six_gib(topology: Topology) -> None:
+def test_each_rack_topology_needs_at_most_six_gib_of_memory(topology: Topology) -> None:
     needed = sum(
         machine.memory_mib + TRANSLATION_CACHE_MIB[machine.role] + EMULATOR_MIB
         for machine in topology.machines
@@ -84,7 +84,7 @@ def test_ssh_waits_longer_for_the_machines_of_a_slow_computer(
     ]
 
 
-def test_ssh_never_asks_and_never_accepts_an_unknown_host(outside: None) -> None:
+def test_rack_ssh_never_prompts_and_never_accepts_an_unknown_host_key(outside: None) -> None:
     line = " ".join(ssh.ssh_command_line(Home(Path("/home")), IPv4Address("192.0.2.1"), ["true"]))
     for needed in (
         "-F none",
@@ -97,7 +97,7 @@ def test_ssh_never_asks_and_never_accepts_an_unknown_host(outside: None) -> None
         assert needed in line
 
 
-def test_a_command_in_a_guest_reaches_its_shell_as_it_is() -> None:
+def test_command_for_a_guest_reaches_its_shell_unchanged() -> None:
     guest = next(guest for guest in PVE.guests if guest.kind == "lxc")
     (line,) = ssh.guest_command(guest, ["echo", "'a b'", "&&", "exit 3"])
     assert f"pve-container@{guest.vmid}.service/payload" in line

@@ -65,14 +65,14 @@ async def commands(controller: Controller) -> AsyncIterator[TestClient]:
         yield client
 
 
-async def test_all_machines_halt_before_any_is_saved(
+async def test_all_rack_machines_are_paused_before_any_is_saved(
     controller: Controller, log: list[str]
 ) -> None:
     await controller.save()
     assert log == ["a stop", "b stop", "a save", "b save", "a resume", "b resume"]
 
 
-async def test_machines_go_on_when_one_cannot_be_saved(
+async def test_rack_machines_resume_when_one_cannot_be_saved(
     controller: Controller, log: list[str]
 ) -> None:
     controller.machines["a"].fails_to = "save"
@@ -81,7 +81,7 @@ async def test_machines_go_on_when_one_cannot_be_saved(
     assert log[-2:] == ["a resume", "b resume"]
 
 
-async def test_restored_machines_go_on_only_once_all_are_loaded(
+async def test_restored_machines_resume_only_after_all_are_loaded(
     controller: Controller, log: list[str]
 ) -> None:
     await controller.restore()
@@ -90,19 +90,25 @@ async def test_restored_machines_go_on_only_once_all_are_loaded(
     assert not controller.machines["a"].swallow_next
 
 
-async def test_a_cold_start_does_not_load(controller: Controller, log: list[str]) -> None:
+async def test_cold_start_of_the_rack_does_not_load_saved_state(
+    controller: Controller, log: list[str]
+) -> None:
     await controller.start(load=False)
     assert log == ["a on", "b on"]
 
 
-async def test_the_command_socket_shows_and_switches(commands: TestClient, log: list[str]) -> None:
+async def test_controller_socket_reports_and_switches_machine_power(
+    commands: TestClient, log: list[str]
+) -> None:
     shown = await (await commands.get("/")).json()
     assert shown["machines"]["a"] == {"power": "On", "pid": 42, "crashes": 0}
     assert (await commands.post("/machines/b/cycle")).status == 200
     assert log == ["b cycle"]
 
 
-async def test_a_machines_refusal_is_told(controller: Controller, commands: TestClient) -> None:
+async def test_controller_returns_the_error_of_a_failed_machine_operation(
+    controller: Controller, commands: TestClient
+) -> None:
     controller.machines["a"].fails_to = "off"
     answer = await commands.post("/machines/a/off")
     assert answer.status == 409
@@ -110,5 +116,5 @@ async def test_a_machines_refusal_is_told(controller: Controller, commands: Test
 
 
 @pytest.mark.parametrize("path", ["/machines/c/off", "/machines/a/save", "/stop"])
-async def test_nothing_else_can_be_commanded(commands: TestClient, path: str) -> None:
+async def test_controller_rejects_unknown_commands(commands: TestClient, path: str) -> None:
     assert (await commands.post(path)).status in (404, 405)

@@ -33,7 +33,7 @@ def test_single_node_has_no_quorum_device_and_no_second_name_server(topology, vo
     assert dns.render_forward_zone(topology).count(" NS ") == servers
 
 
-def test_each_drill_has_a_defect():
+def test_each_demo_drill_has_a_defect_that_can_be_planted():
     assert tuple(defect.drill for defect in DEFECTS.values()) == DRILLS
 
 

@@ -12,7 +12,7 @@ from blackstart.rack.topology import TOPOLOGIES, Topology
 from tests.unit.rack.small import SMALL
 
 
-async def test_only_what_takes_a_connection_and_was_asked_for_is_open(
+async def test_readiness_scan_returns_only_requested_hosts_that_accept_a_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listening:
@@ -29,7 +29,7 @@ async def test_only_what_takes_a_connection_and_was_asked_for_is_open(
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
-def test_every_machine_and_guest_has_a_door_and_none_is_ssh(topology: Topology) -> None:
+def test_every_machine_and_guest_has_a_readiness_port_other_than_ssh(topology: Topology) -> None:
     found = doors.readiness_ports(topology)
     assert {*found} == {it.name for it in (*topology.machines, *topology.guests)}
     assert 22 not in {port for _, port in found.values()}

@@ -18,7 +18,7 @@ def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(record, "RUNTIME", tmp_path / "run")
 
 
-def test_only_a_running_rack_has_machines_on_which_something_can_be_open() -> None:
+def test_machine_creation_time_is_known_only_for_a_running_rack() -> None:
     assert enter.machines_creation_time() == math.inf
     Record("pve", "/clone", "/home", "ready", Process(os.getpid(), 1), made_at=5.0).write()
     assert enter.machines_creation_time() == math.inf
@@ -26,7 +26,7 @@ def test_only_a_running_rack_has_machines_on_which_something_can_be_open() -> No
     assert enter.machines_creation_time() == 5.0
 
 
-def test_a_command_that_is_still_outside_is_not_started_for_ever(
+def test_entering_the_rack_network_fails_instead_of_reexecuting_forever(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     started: list[str] = []

@@ -55,7 +55,13 @@ def starts(tmp_path: Path) -> int:
 
 
 @pytest.mark.parametrize("attempts", [1, 2])
-def test_the_rack_becomes_ready_after_a_restart(machine, home, rack, tmp_path, attempts):  # noqa: F811
+def test_rack_becomes_ready_after_a_failed_unit_is_restarted(
+    machine,
+    home,  # noqa: F811
+    rack,  # noqa: F811
+    tmp_path,
+    attempts,
+):
     machine(f'[ "$(wc -l <starts)" = {attempts} ] && rm failed')
     said: list[str] = []
 
@@ -69,7 +75,7 @@ def test_the_rack_becomes_ready_after_a_restart(machine, home, rack, tmp_path, a
 
 
 @pytest.mark.parametrize("start", ["false", "true"], ids=["does not start", "fails again"])
-def test_a_broken_unit_ends_the_wait_with_its_journal(machine, home, tmp_path, start):  # noqa: F811
+def test_broken_unit_aborts_rack_startup_and_shows_its_journal(machine, home, tmp_path, start):  # noqa: F811
     machine(start)
     with pytest.raises(MachineError) as ended:
         readiness.wait_until_ready(home, SMALL, 8.0, lambda _: None)
@@ -78,7 +84,7 @@ def test_a_broken_unit_ends_the_wait_with_its_journal(machine, home, tmp_path, s
     assert starts(tmp_path) == 2
 
 
-def test_no_attempt_is_wasted_while_the_nas_boots(machine, home, tmp_path):  # noqa: F811
+def test_failed_mount_is_not_retried_while_the_nas_boots(machine, home, tmp_path):  # noqa: F811
     machine("[ ! -s nas ] && rm failed")
     (tmp_path / "nas").write_text("\n" * 4)
     readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
@@ -88,7 +94,13 @@ def test_no_attempt_is_wasted_while_the_nas_boots(machine, home, tmp_path):  # n
 @pytest.mark.parametrize(
     ("start", "cause"), [("false", "Connection timed out"), ("rm failed", "storage is not online")]
 )
-def test_a_guest_without_its_mount_is_not_waited_for(machine, home, rack, start, cause):  # noqa: F811
+def test_rack_startup_does_not_wait_for_a_guest_whose_mount_failed(
+    machine,
+    home,  # noqa: F811
+    rack,  # noqa: F811
+    start,
+    cause,
+):
     machine(start)
     rack.opens = iter([["one", "two"]])
     with pytest.MonkeyPatch.context() as patch:

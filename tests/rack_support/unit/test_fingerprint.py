@@ -86,7 +86,7 @@ def append(root: Path, name: str, text: str = "x") -> None:
         ("var/cache/bind/zone", "other", "zone"),
     ],
 )
-def test_a_change_is_seen_and_of_its_kind_alone(
+def test_host_fingerprint_reports_a_change_only_in_its_own_category(
     root: Path, name: str, text: str, kind: str
 ) -> None:
     before = lines(root)
@@ -94,7 +94,7 @@ def test_a_change_is_seen_and_of_its_kind_alone(
     assert kinds(difference(before, lines(root))) == {kind}
 
 
-def test_what_was_made_and_removed_again_is_seen(root: Path) -> None:
+def test_host_fingerprint_detects_a_file_that_was_created_and_removed(root: Path) -> None:
     before = lines(root)
     append(root, "etc/left")
     (root / "etc/left").unlink()
@@ -102,13 +102,13 @@ def test_what_was_made_and_removed_again_is_seen(root: Path) -> None:
     assert [line.split()[1:3] for line in seen] == [["etc", "d"]] * 2
 
 
-def test_a_mode_is_seen(root: Path) -> None:
+def test_host_fingerprint_detects_a_changed_file_mode(root: Path) -> None:
     before = lines(root)
     (root / "etc/hosts").chmod(0o600)
     assert kinds(difference(before, lines(root))) == {"etc"}
 
 
-def test_what_moves_by_itself_is_not(root: Path) -> None:
+def test_host_fingerprint_ignores_logs_leases_and_other_volatile_files(root: Path) -> None:
     before = lines(root)
     append(root, "var/log/journal/system")
     append(root, "etc/pve/.members")

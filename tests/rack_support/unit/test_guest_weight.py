@@ -24,7 +24,7 @@ def weight(memory_mib: int) -> int:
 @pytest.mark.parametrize(
     ("memory_mib", "thousandths"), [(192, 91), (384, 182), (2048, 975), (2304, 1000), (8192, 1000)]
 )
-def test_weight_is_the_share_of_the_hosts_memory_up_to_all_of_it(
+def test_guest_oom_score_is_its_share_of_host_memory_capped_at_1000(
     memory_mib: int, thousandths: int
 ) -> None:
     """More than 1000 is refused (proc(5), oom_score_adj), and the guest would not start."""

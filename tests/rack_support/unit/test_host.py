@@ -21,7 +21,7 @@ def bare(programs: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return programs
 
 
-def test_where_there_is_no_apt_the_exact_list_is_the_answer(
+def test_host_without_apt_gets_the_list_of_packages_to_install(
     bare: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(bare))
@@ -31,7 +31,7 @@ def test_where_there_is_no_apt_the_exact_list_is_the_answer(
     assert "qemu-utils mmdebstrap zstd e2fsprogs" in str(refused.value)
 
 
-def test_missing_packages_are_installed_without_questions(bare: Path, tmp_path: Path) -> None:
+def test_missing_packages_are_installed_without_prompts(bare: Path, tmp_path: Path) -> None:
     log = tmp_path / "asked"
     program(bare, "apt-get", f'echo "$DEBIAN_FRONTEND $*" >>{log}')
     host.ensure_packages(lambda _: None)
@@ -40,13 +40,13 @@ def test_missing_packages_are_installed_without_questions(bare: Path, tmp_path: 
     assert install.startswith("noninteractive install -y --no-install-recommends qemu-utils ")
 
 
-def test_an_apt_that_fails_names_what_to_install(bare: Path) -> None:
+def test_failed_apt_run_reports_which_packages_to_install(bare: Path) -> None:
     program(bare, "apt-get", "echo broken; exit 100")
     with pytest.raises(HostError, match="apt-get could not install: qemu-utils"):
         host.ensure_packages(lambda _: None)
 
 
-def test_another_program_that_installs_packages_is_waited_for(
+def test_package_installation_waits_for_another_holder_of_the_apt_lock(
     bare: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(host, "LOCK_POLL_S", 0.01)
@@ -59,9 +59,7 @@ def test_another_program_that_installs_packages_is_waited_for(
     assert said.count("waiting for another program that installs packages") == 2
 
 
-def test_a_lock_that_stays_is_not_waited_for_without_end(
-    bare: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_wait_for_the_apt_lock_times_out(bare: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host, "LOCK_LIMIT_S", 0.1)
     monkeypatch.setattr(host, "LOCK_POLL_S", 0.05)
     program(bare, "apt-get", "echo 'E: Could not get lock'; exit 100")
@@ -69,7 +67,7 @@ def test_a_lock_that_stays_is_not_waited_for_without_end(
         host.ensure_packages(lambda _: None)
 
 
-def test_a_host_with_everything_is_left_alone(bare: Path) -> None:
+def test_nothing_is_installed_on_a_host_that_has_all_packages(bare: Path) -> None:
     for proof in host.NEEDED.values():
         if "/" not in proof:
             program(bare, proof, "true")
@@ -77,7 +75,7 @@ def test_a_host_with_everything_is_left_alone(bare: Path) -> None:
     assert host.missing_packages() in ([], ["debian-archive-keyring"])
 
 
-def test_a_callers_environment_is_taken_over_from_its_own_file_only(
+def test_environment_is_restored_after_sudo_only_from_a_file_that_the_caller_owns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     kept = tmp_path / "environment"
@@ -106,7 +104,7 @@ def test_a_callers_environment_is_taken_over_from_its_own_file_only(
         os.environ.update(original)
 
 
-def test_a_command_that_does_not_end_is_ended(tmp_path: Path) -> None:
+def test_hung_host_command_is_killed_after_its_timeout(tmp_path: Path) -> None:
     with pytest.raises(command.RackError, match="did not end within"):
         command.run(["sleep", "60"], timeout=0.2)
     with pytest.raises(command.RackError, match="failed"):
@@ -114,7 +112,7 @@ def test_a_command_that_does_not_end_is_ended(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("user", "asked"), [(1000, True), (0, False)])
-def test_sudo_asks_before_anything_runs_in_the_background(
+def test_sudo_prompts_before_any_background_process_starts(
     programs: Path, monkeypatch: pytest.MonkeyPatch, user: int, asked: bool
 ) -> None:
     program(programs, "sudo", f'echo "$@" >{programs}/asked')
@@ -123,7 +121,7 @@ def test_sudo_asks_before_anything_runs_in_the_background(
     assert programs.joinpath("asked").exists() is asked
 
 
-def test_sudo_is_kept_from_forgetting_and_never_asks(
+def test_sudo_credentials_are_refreshed_without_prompting(
     programs: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     program(programs, "sudo", f'printf "%s " "$@" >{programs}/asked; exit 1')
@@ -132,7 +130,7 @@ def test_sudo_is_kept_from_forgetting_and_never_asks(
     assert (programs / "asked").read_text() == "-n -- true "
 
 
-def test_a_sudo_that_refuses_is_told(programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_denied_sudo_is_reported(programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program(programs, "sudo", "exit 1")
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     with pytest.raises(HostError, match="sudo refused"):
@@ -147,7 +145,7 @@ def test_a_sudo_that_refuses_is_told(programs: Path, monkeypatch: pytest.MonkeyP
         ("000001ffffffffff", None),
     ],
 )
-def test_what_forbids_a_rack(
+def test_missing_capabilities_are_reported_as_preventing_the_rack(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rights: str, said: str | None
 ) -> None:
     status = tmp_path / "status"
@@ -157,7 +155,9 @@ def test_what_forbids_a_rack(
     assert (host.find_obstacle() or "").partition(",")[0] == (said or "")
 
 
-def test_a_user_without_sudo(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_sudo_is_reported_as_preventing_the_rack(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(host, "PROCESS", tmp_path / "status")
     host.PROCESS.write_text("CapBnd:\t000001ffffffffff\n")
     monkeypatch.setattr(host.os, "geteuid", lambda: 1000)

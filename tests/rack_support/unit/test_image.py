@@ -33,7 +33,7 @@ def tools(programs: Path) -> Path:
     return programs
 
 
-def test_the_image_is_built_once(tools: Path, tmp_path: Path) -> None:
+def test_rack_image_is_built_once_and_then_reused(tools: Path, tmp_path: Path) -> None:
     said: list[str] = []
     built = image.ensure(tmp_path / "cache", said.append)
     assert built.kernel.read_text() == "kernel\n"
@@ -59,14 +59,16 @@ def test_a_build_that_fails_leaves_no_image_and_names_its_log(tools: Path, tmp_p
     assert not list((tmp_path / "cache/images").glob("*.partial"))
 
 
-def test_two_builds_of_the_same_content_are_told_apart(tools: Path, tmp_path: Path) -> None:
+def test_two_image_builds_with_the_same_content_get_different_ids(
+    tools: Path, tmp_path: Path
+) -> None:
     first = image.ensure(tmp_path / "one", lambda _: None)
     second = image.ensure(tmp_path / "two", lambda _: None)
     assert first.directory.name == second.directory.name
     assert first.build != second.build
 
 
-def test_the_hash_follows_packages_and_recipe(
+def test_image_hash_changes_with_the_packages_and_the_recipe(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = image.content_hash()
@@ -79,7 +81,7 @@ def test_the_hash_follows_packages_and_recipe(
     assert image.content_hash() != before
 
 
-def test_the_package_list_knows_comments(tmp_path: Path) -> None:
+def test_package_list_parser_ignores_comments(tmp_path: Path) -> None:
     listing = tmp_path / "packages.txt"
     listing.write_text("# first\nzstd\n\nbind9  # names\nzstd\n")
     assert image.packages(listing) == ["bind9", "zstd"]

@@ -40,7 +40,9 @@ def test_a_kvm_that_hangs_after_the_firmware_is_not_used(
     assert not proven(tmp_path)
 
 
-def test_the_proof_holds_for_this_boot_of_the_host_alone(virtual: Path, tmp_path: Path) -> None:
+def test_cached_kvm_test_result_is_valid_only_until_the_host_reboots(
+    virtual: Path, tmp_path: Path
+) -> None:
     program(virtual, "qemu-system-x86_64", "exit 1")
     assert not proven(tmp_path)
     program(virtual, "qemu-system-x86_64", "echo Run /init as init process")
@@ -50,7 +52,7 @@ def test_the_proof_holds_for_this_boot_of_the_host_alone(virtual: Path, tmp_path
     assert proven(tmp_path)
 
 
-def test_without_the_device_nothing_is_tried(
+def test_kvm_is_not_tested_when_dev_kvm_is_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "access", lambda *_: False)
@@ -65,7 +67,7 @@ def slowness(tmp_path: Path, *, accelerated: bool = False) -> float:
     return speed.slowness(Image(tmp_path), tmp_path / "cache", accelerated=accelerated)
 
 
-def test_a_computer_that_emulates_slowly_is_told_by_the_processor_time_of_a_boot(
+def test_slowness_factor_is_measured_from_the_cpu_time_of_an_emulated_boot(
     virtual: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)
@@ -79,7 +81,7 @@ def test_a_computer_that_emulates_slowly_is_told_by_the_processor_time_of_a_boot
     assert 1.5 < slowness(tmp_path) < 6, "what was measured since the host booted is kept"
 
 
-def test_other_programs_make_a_computer_slower(
+def test_cpu_contention_increases_the_slowness_factor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)
@@ -90,14 +92,14 @@ def test_other_programs_make_a_computer_slower(
     assert slowness(tmp_path, accelerated=True) == 4.0
 
 
-def test_the_callers_own_word_needs_no_measurement(
+def test_slowness_environment_variable_overrides_the_measurement(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("BLACKSTART_SLOWNESS", "3.5")
     assert slowness(tmp_path) == 3.5
 
 
-def test_a_boot_that_never_arrives_is_as_slow_as_its_bound(
+def test_failed_test_boot_gives_the_slowness_factor_of_its_timeout(
     virtual: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)

@@ -73,7 +73,7 @@ def running(controller: Process | None, *, clone: str = "/other", topology: str 
     ("whose", "named"),
     [({"clone": "/other"}, "/other"), ({"clone": str(CLONE), "topology": "big"}, "'big'")],
 )
-def test_another_rack_is_not_ended_unasked(
+def test_rack_of_another_checkout_is_not_stopped_by_default(
     controller: Process, up: Up, whose: dict[str, str], named: str
 ) -> None:
     running(controller, **whose)
@@ -84,7 +84,7 @@ def test_another_rack_is_not_ended_unasked(
     assert controller.is_running
 
 
-def test_another_rack_is_taken_over_when_asked(controller: Process, up: Up) -> None:
+def test_rack_of_another_checkout_is_replaced_on_request(controller: Process, up: Up) -> None:
     running(controller)
     with pytest.raises(ReachedTheImageError):
         up(take_over=True)
@@ -99,16 +99,14 @@ def test_another_rack_whose_controller_died_is_cleaned_up(up: Up) -> None:
     assert record.read() is None
 
 
-def test_an_own_rack_that_is_not_as_it_should_be_is_started_anew(
-    controller: Process, up: Up
-) -> None:
+def test_rack_up_restarts_an_unhealthy_rack(controller: Process, up: Up) -> None:
     running(controller, clone=str(CLONE))
     with pytest.raises(ReachedTheImageError):
         up()
     assert not controller.is_running
 
 
-def test_an_own_healthy_rack_is_left_alone(
+def test_rack_up_leaves_a_healthy_rack_running(
     controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.topology_directory_name(SMALL)
@@ -122,7 +120,7 @@ def test_an_own_healthy_rack_is_left_alone(
     assert controller.is_running
 
 
-def test_an_own_rack_that_was_too_slow_is_waited_for_again(
+def test_rack_up_resumes_waiting_for_a_rack_whose_start_timed_out(
     controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     home = tmp_path / "cache/blackstart/rack" / lifecycle.disks.topology_directory_name(SMALL)
@@ -157,7 +155,7 @@ def test_reset_without_a_rack_or_saved_state_says_so(controller: Process) -> Non
         lifecycle.reset(SMALL, phases)
 
 
-def test_down_ends_the_controller_and_its_noted_machines(
+def test_rack_down_stops_the_controller_and_its_recorded_machines(
     controller: Process, tmp_path: Path
 ) -> None:
     running(controller)
@@ -170,7 +168,7 @@ def test_down_ends_the_controller_and_its_noted_machines(
     assert not lifecycle.down()
 
 
-def test_what_a_rack_needs_is_built_beside_one_and_starts_nothing(
+def test_rack_build_creates_the_image_without_affecting_a_running_rack(
     controller: Process, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     built: list[object] = []
@@ -185,7 +183,9 @@ def test_what_a_rack_needs_is_built_beside_one_and_starts_nothing(
 
 
 @pytest.mark.parametrize("name", TOPOLOGIES)
-def test_old_images_go_and_those_of_each_topology_stay(name: str, tmp_path: Path) -> None:
+def test_image_cleanup_removes_old_images_and_keeps_those_of_each_topology(
+    name: str, tmp_path: Path
+) -> None:
     images = tmp_path / "cache/blackstart/rack/images"
     kept = {image.content_hash(it.packages) for it in TOPOLOGIES.values()}
     for build in (*kept, "0123456789abcdef"):
@@ -198,7 +198,7 @@ def test_old_images_go_and_those_of_each_topology_stay(name: str, tmp_path: Path
     assert {path.name for path in images.iterdir()} == kept
 
 
-def test_only_one_at_a_time_and_the_wait_is_bounded() -> None:
+def test_rack_lock_is_exclusive_and_waiting_for_it_times_out() -> None:
     with (
         lifecycle.lifecycle_lock(),
         pytest.raises(RackError, match="'reset' is running"),
@@ -207,7 +207,7 @@ def test_only_one_at_a_time_and_the_wait_is_bounded() -> None:
         pass
 
 
-def test_ctrl_c_ends_what_was_begun(
+def test_ctrl_c_stops_a_partly_started_rack(
     controller: Process, up: Up, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def begin(*_: object, **__: object) -> str:

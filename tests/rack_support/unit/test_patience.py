@@ -18,14 +18,14 @@ UNITS = sorted(
 """Those that start with a machine or guest."""
 
 
-def test_the_default_is_long(tmp_path: Path) -> None:
+def test_rack_machines_have_a_default_systemd_start_timeout_of_one_hour(tmp_path: Path) -> None:
     base.raise_systemd_timeouts(tmp_path)
     (written,) = tmp_path.rglob("*.conf")
     assert "DefaultTimeoutStartSec=1h" in written.read_text()
 
 
 @pytest.mark.parametrize("path", UNITS, ids=[path.name for path in UNITS])
-def test_no_unit_has_a_shorter_time_to_start(path: Path) -> None:
+def test_no_rack_unit_has_a_start_timeout_below_one_hour(path: Path) -> None:
     """It would be killed and started again for ever, and the rack never be ready."""
     own = re.findall(r"(?m)^TimeoutStartSec=(.*)$", path.read_text("utf-8"))
     assert all(limit == "infinity" or int(limit) >= 3600 for limit in own)

@@ -12,7 +12,7 @@ from blackstart.rack.phases import Phases
 from tests.unit.twin.parts import wait_until
 
 
-def test_log_has_the_duration_of_long_phases_only(
+def test_progress_log_shows_the_duration_of_long_phases_only(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     clock = [0.0]
@@ -32,7 +32,9 @@ def test_log_has_the_duration_of_long_phases_only(
     assert phases.seconds == {"disks": 1, "boot": 70, "silent": 100}
 
 
-def test_log_repeats_the_latest_detail_of_a_silent_phase(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_progress_log_repeats_the_latest_detail_during_a_silent_phase(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("blackstart.rack.phases.DETAIL_S", 0.01)
     written = io.StringIO()
     with Phases(Console(file=written, width=200)).phase("boot", "Starting") as say:

@@ -37,7 +37,7 @@ def test_every_certificate_verifies_by_name_and_address(
         assert verifier.build_server_verifier(subject).verify(certificate, [])
 
 
-def test_nothing_secret_is_readable_by_others(secrets: Path) -> None:
+def test_rack_secrets_are_not_readable_by_other_users(secrets: Path) -> None:
     public = {".crt", ".pub"}
     for path in secrets.rglob("*"):
         if path.is_file() and path.suffix not in public and path.name != "known_hosts":
@@ -53,7 +53,7 @@ def test_known_hosts_carries_every_machines_key_by_name_and_address(secrets: Pat
     assert len(set(known.values())) == len(SMALL.machines) + len(SMALL.guests)
 
 
-def test_the_whole_token_holds_the_tokens_uuid(secrets: Path) -> None:
+def test_proxmox_api_token_file_combines_the_token_id_and_its_secret(secrets: Path) -> None:
     token = (secrets / "pve-token").read_text()
     assert (secrets / "pve-api-token").read_text() == f"blackstart@pve!drill={token}"
 
@@ -64,6 +64,6 @@ def test_tokens_of_k3s_are_long_and_different(secrets: Path) -> None:
     assert len(tokens) == 2
 
 
-def test_a_filled_directory_is_not_filled_again(secrets: Path) -> None:
+def test_rack_secrets_are_not_regenerated_in_a_populated_directory(secrets: Path) -> None:
     with pytest.raises(FileExistsError):
         pki.generate_secrets(secrets, SMALL)

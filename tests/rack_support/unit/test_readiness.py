@@ -52,7 +52,7 @@ def home(tmp_path: Path) -> Home:
     return Home(tmp_path)
 
 
-def test_machines_are_logged_in_to_only_once_all_answers(
+def test_rack_startup_logs_in_to_machines_only_after_all_hosts_respond(
     programs: Path, home: Home, rack: Rack, tmp_path: Path
 ) -> None:
     program(programs, "ssh", f"echo >>{tmp_path}/asked")
@@ -65,14 +65,16 @@ def test_machines_are_logged_in_to_only_once_all_answers(
     assert said[1].startswith("1 of 3 hosts answer, waiting for one, inner, about ")
 
 
-def test_a_machine_that_works_is_waited_for(programs: Path, home: Home, rack: Rack) -> None:
+def test_rack_startup_keeps_waiting_for_a_busy_machine(
+    programs: Path, home: Home, rack: Rack
+) -> None:
     program(programs, "ssh", "exit 0")
     rack.wants = 1.0
     rack.opens = iter([*([[]] * 100), NAMES])  # 1 s, thrice as long as a standstill needs
     readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
-def test_a_standstill_ends_the_wait_with_the_machines_own_words(
+def test_stalled_rack_startup_aborts_with_the_diagnostics_of_the_machine(
     programs: Path, home: Home, rack: Rack
 ) -> None:
     program(programs, "ssh", f"{WORDS} = 100 off 'No such device'")
@@ -83,7 +85,7 @@ def test_a_standstill_ends_the_wait_with_the_machines_own_words(
     assert stuck.value.remedy.endswith("rack ssh one -- journalctl -b -t guest-100 -t pve-guests")
 
 
-def test_the_reason_is_shown_while_it_waits_and_a_guest_that_stays_off_ends_the_wait(
+def test_rack_startup_shows_why_a_guest_is_off_and_aborts_if_it_stays_off(
     programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(readiness, "WHY_S", 0.1)
@@ -97,7 +99,7 @@ def test_the_reason_is_shown_while_it_waits_and_a_guest_that_stays_off_ends_the_
     assert said[-1].endswith("; inner on one is off: No such device")
 
 
-def test_a_guest_that_is_off_is_waited_for_while_a_machine_is_missing(
+def test_rack_startup_waits_for_a_stopped_guest_while_another_machine_is_still_down(
     programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its disk may be on the NAS, which comes later."""
@@ -110,7 +112,7 @@ def test_a_guest_that_is_off_is_waited_for_while_a_machine_is_missing(
     assert any("inner on one is off" in line for line in said)
 
 
-def test_a_service_that_fails_over_and_over_is_no_progress(
+def test_repeatedly_failing_service_does_not_count_as_startup_progress(
     programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     program(programs, "ssh", "echo 'web: failed'; exit 1")
@@ -120,9 +122,7 @@ def test_a_service_that_fails_over_and_over_is_no_progress(
         readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
-def test_a_slow_computer_gets_more_time_to_stand_still(
-    programs: Path, home: Home, rack: Rack
-) -> None:
+def test_slow_computer_gets_a_longer_stall_timeout(programs: Path, home: Home, rack: Rack) -> None:
     program(programs, "ssh", "exit 1")
     spans = []
     for slowness in (1.0, 5.0):
@@ -135,7 +135,7 @@ def test_a_slow_computer_gets_more_time_to_stand_still(
     assert spans[1] >= 5 * 0.3
 
 
-def test_a_panicked_kernel_is_not_waited_for(programs: Path, home: Home, rack: Rack) -> None:
+def test_rack_startup_aborts_on_a_kernel_panic(programs: Path, home: Home, rack: Rack) -> None:
     program(programs, "ssh", "exit 255")
     home.machine_files("two").serial_log.write_text("Kernel panic - not syncing")
     rack.wants, rack.opens = 1.0, iter([])
@@ -143,7 +143,7 @@ def test_a_panicked_kernel_is_not_waited_for(programs: Path, home: Home, rack: R
         readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
-def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
+def test_cpu_demand_of_a_machine_includes_time_spent_waiting_for_a_cpu(
     home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     wanted = iter([10.0, 12.0])
@@ -157,7 +157,7 @@ def test_what_a_machine_wants_counts_also_while_others_have_the_processor(
     assert watch.peak_cpu_demand() == 0.5
 
 
-def test_clocks_are_set_and_checked(
+def test_clocks_of_rack_machines_are_set_and_verified(
     programs: Path, home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(enter, "nsenter_prefix", list)

@@ -43,7 +43,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
         ("", "one refuses the ssh login", "rack ssh one"),
     ],
 )
-def test_a_guest_in_the_words_of_its_machine(
+def test_unresponsive_guest_is_diagnosed_from_the_output_of_its_host(
     programs: Path, home: Home, answer: str, told: str, look: str
 ) -> None:
     program(programs, "ssh", f"printf '{answer}'")
@@ -52,7 +52,9 @@ def test_a_guest_in_the_words_of_its_machine(
     assert look in reason.look
 
 
-def test_a_machine_in_the_last_words_of_its_console(programs: Path, home: Home) -> None:
+def test_unresponsive_machine_is_diagnosed_from_its_last_console_line(
+    programs: Path, home: Home
+) -> None:
     program(programs, "ssh", "exit 255")
     log = home.machine_files("one").serial_log
     log.write_text("booting\r\n\x1b[31mno root disk\r\n\x1b[!p\x1b]104\x07\x1b[?7h\r\n")
@@ -61,7 +63,7 @@ def test_a_machine_in_the_last_words_of_its_console(programs: Path, home: Home) 
     assert reason.look == f"tail -n 50 {log}"
 
 
-def test_the_command_is_taken_as_it_is_printed(
+def test_suggested_diagnostic_command_works_as_printed(
     programs: Path, home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Typed again, it reaches the machine with every word, options too."""

@@ -27,7 +27,7 @@ def runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "run"
 
 
-def test_a_process_is_alive_until_it_ended(child: subprocess.Popen[bytes]) -> None:
+def test_recorded_process_is_reported_alive_until_it_exits(child: subprocess.Popen[bytes]) -> None:
     process = Process.from_pid(child.pid)
     assert process is not None
     assert process.is_running
@@ -37,12 +37,12 @@ def test_a_process_is_alive_until_it_ended(child: subprocess.Popen[bytes]) -> No
     assert Process.from_pid(child.pid) is None
 
 
-def test_another_process_with_the_same_id_is_not_ended(child: subprocess.Popen[bytes]) -> None:
+def test_process_that_reuses_a_recorded_pid_is_not_killed(child: subprocess.Popen[bytes]) -> None:
     Process(child.pid, started=1).terminate(grace=0.1)
     assert child.poll() is None
 
 
-def test_a_process_that_ignores_sigterm_is_ended(tmp_path: Path) -> None:
+def test_process_that_ignores_sigterm_is_killed(tmp_path: Path) -> None:
     stubborn = (
         "import signal, sys, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); "
         "print(flush=True); time.sleep(60)"
@@ -56,7 +56,7 @@ def test_a_process_that_ignores_sigterm_is_ended(tmp_path: Path) -> None:
         assert child.wait(5) == -9
 
 
-def test_the_record_is_read_as_it_was_written() -> None:
+def test_rack_state_file_survives_a_write_and_read_round_trip() -> None:
     own = Process.from_pid(os.getpid())
     written = Record("pve", "/clone", "/home", "ready", own)
     written.write()
@@ -72,13 +72,15 @@ def test_without_its_controller_a_rack_is_not_alive() -> None:
 
 
 @pytest.mark.parametrize("content", ["", "{", "[]", '{"topology": "pve"}'])
-def test_a_damaged_record_is_as_good_as_none(runtime: Path, content: str) -> None:
+def test_damaged_rack_state_file_is_treated_as_missing(runtime: Path, content: str) -> None:
     runtime.mkdir()
     (runtime / "rack.json").write_text(content)
     assert record.read() is None
 
 
-def test_noted_machines_are_found_again(child: subprocess.Popen[bytes], runtime: Path) -> None:
+def test_recorded_machine_processes_are_loaded_again(
+    child: subprocess.Popen[bytes], runtime: Path
+) -> None:
     runtime.mkdir()
     record.record_machine_process("one", child.pid)
     (runtime / "damaged.pid").write_text("{")

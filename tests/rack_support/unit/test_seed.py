@@ -128,7 +128,7 @@ def test_both_nodes_start_from_the_same_cluster_configuration(composed: Path) ->
     assert {"storage.cfg", "jobs.cfg", "user.cfg", "corosync.conf"} <= first.keys()
 
 
-def test_no_backup_begins_while_a_saved_rack_is_used(composed: Path) -> None:
+def test_no_backup_timer_fires_within_the_lifetime_of_a_saved_rack(composed: Path) -> None:
     today = datetime.now(UTC).date()
     soon = {(today + timedelta(days=days)).day for days in range(int(SAVED_FOR_S / 86400) + 2)}
     for node in corosync.nodes(PVE):
@@ -139,7 +139,7 @@ def test_no_backup_begins_while_a_saved_rack_is_used(composed: Path) -> None:
             assert int(day) not in soon
 
 
-def test_reservations_are_those_of_the_topology(composed: Path) -> None:
+def test_seeded_dhcp_reservations_match_the_topology(composed: Path) -> None:
     maas = by_name("maas")
     text = on_disk(composed, maas, f"{dhcp.DIRECTORY}/dhcpd.conf")
     found = re.findall(
@@ -154,12 +154,12 @@ def test_reservations_are_those_of_the_topology(composed: Path) -> None:
     assert not any(low <= guest.address <= high for guest in PVE.guests)
 
 
-def test_a_guests_card_has_the_reserved_address(composed: Path) -> None:
+def test_guest_nic_has_the_mac_of_its_dhcp_reservation(composed: Path) -> None:
     for guest in PVE.guests:
         assert guest.mac.upper() in configuration(composed, guest)["net0"]
 
 
-def test_zones_parse_and_agree(composed: Path) -> None:
+def test_seeded_dns_zones_are_valid_and_consistent(composed: Path) -> None:
     maas = by_name("maas")
     forward = dns.zone.from_text(
         on_disk(composed, maas, f"etc/bind/zones/{PVE.domain}"), origin=PVE.domain
@@ -190,13 +190,13 @@ def test_network_mounts_are_by_address_and_never_hold_up_a_boot(composed: Path) 
         assert disk.startswith(f"UUID={base.data_uuid(PVE, node)} ")
 
 
-def test_the_name_of_a_node_is_never_its_loopback(composed: Path) -> None:
+def test_node_hostname_never_resolves_to_loopback(composed: Path) -> None:
     for machine in PVE.machines:
         for line in (composed / machine.name / "root/etc/hosts").read_text("utf-8").splitlines():
             assert not (line.startswith("127.") and machine.name in line)
 
 
-def test_every_enabled_unit_of_our_own_exists(composed: Path) -> None:
+def test_every_enabled_rack_unit_has_a_unit_file(composed: Path) -> None:
     ours = {"etc-pve-backup.timer", "guest-backup.timer"}
     for node in corosync.nodes(PVE):
         root = composed / node.name / "root"
@@ -217,7 +217,7 @@ def test_programs_are_executable_and_keys_are_private(composed: Path) -> None:
         assert not (root / private).stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)
 
 
-def test_a_k3s_guest_has_the_members_and_the_tokens(
+def test_k3s_guest_is_seeded_with_the_member_list_and_tokens(
     composed: Path, secrets: Path, tmp_path: Path
 ) -> None:
     guest = by_name("k3s2")
@@ -244,7 +244,7 @@ def test_a_k3s_guest_has_the_members_and_the_tokens(
     assert on_disk(composed, guest, str(told.authority)[1:]) == (secrets / "ca.crt").read_text()
 
 
-def test_a_k3s_guest_has_the_whole_stand_in(composed: Path) -> None:
+def test_k3s_guest_is_seeded_with_all_files_of_the_stand_in(composed: Path) -> None:
     package = Path(k3s.__file__).parent
     names = {path.name for path in package.glob("*.py")}
     assert {"__init__.py", "__main__.py", "server.py"} <= names
@@ -254,7 +254,7 @@ def test_a_k3s_guest_has_the_whole_stand_in(composed: Path) -> None:
 
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
-def test_a_guest_can_be_logged_in_to_under_its_own_key(
+def test_guest_is_seeded_with_ssh_access_and_its_own_host_key(
     composed: Path, secrets: Path, guest: Guest
 ) -> None:
     public = on_disk(composed, guest, "etc/ssh/ssh_host_ed25519_key.pub").split()[:2]
@@ -265,7 +265,7 @@ def test_a_guest_can_be_logged_in_to_under_its_own_key(
     assert authorized == (secrets / "id_ed25519.pub").read_text()
 
 
-def test_the_same_secrets_compose_the_same_seed(
+def test_same_secrets_generate_identical_seed_files(
     composed: Path, secrets: Path, tmp_path: Path
 ) -> None:
     def state(root: Path) -> dict[str, object]:
@@ -283,17 +283,19 @@ def test_the_same_secrets_compose_the_same_seed(
     assert state(again / "root") == state(composed / "pve1/root")
 
 
-def test_composing_twice_into_one_place_is_refused(composed: Path, secrets: Path) -> None:
+def test_generating_a_seed_twice_in_one_directory_is_rejected(
+    composed: Path, secrets: Path
+) -> None:
     with pytest.raises(FileExistsError):
         seed.compose(PVE, PVE.machine("nas1"), secrets, composed / "nas1")
 
 
-def test_an_unknown_tree_is_an_error(tmp_path: Path) -> None:
+def test_unknown_seed_file_tree_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
         files.copy_packaged_tree("no-such-role", tmp_path)
 
 
-def test_a_guest_hides_the_units_of_the_image(composed: Path) -> None:
+def test_guest_overlay_hides_the_systemd_units_of_the_base_image(composed: Path) -> None:
     maas = by_name("maas")
     disk = volumes.volume_path(composed / maas.node / "data/vz/images", volumes.disk_volume(maas))
     done = subprocess.run(
@@ -307,7 +309,7 @@ def test_a_guest_hides_the_units_of_the_image(composed: Path) -> None:
     assert 'trusted.overlay.opaque (1) = "y"' in done.stdout
 
 
-def test_the_state_of_maas_and_dhcpds_configuration_are_one(composed: Path) -> None:
+def test_seeded_maas_state_matches_the_dhcpd_configuration(composed: Path) -> None:
     maas = by_name("maas")
     state = json.loads(on_disk(composed, maas, f"{dhcp.DIRECTORY}/state.json"))
     assert on_disk(composed, maas, f"{dhcp.DIRECTORY}/dhcpd.conf") == configuration_of(state)
@@ -325,7 +327,7 @@ def test_a_lease_outlives_a_reboot_on_a_slow_computer(secrets: Path) -> None:
     assert f"default-lease-time {site.lease_s};" in configuration_of(state)
 
 
-def test_the_names_of_maas_are_those_of_the_zone(composed: Path) -> None:
+def test_seeded_maas_dns_names_match_the_zone(composed: Path) -> None:
     maas = by_name("maas")
     forward = dns.zone.from_text(
         on_disk(composed, maas, f"etc/bind/zones/{PVE.domain}"), origin=PVE.domain
@@ -352,7 +354,7 @@ def test_the_names_of_maas_are_those_of_the_zone(composed: Path) -> None:
     assert known <= served
 
 
-def test_the_keys_of_maas_are_the_racks_secrets(composed: Path, secrets: Path) -> None:
+def test_seeded_maas_api_keys_match_the_rack_secrets(composed: Path, secrets: Path) -> None:
     state = json.loads(on_disk(composed, by_name("maas"), f"{dhcp.DIRECTORY}/state.json"))
     keys = {
         user["is_superuser"]: ":".join(
@@ -366,7 +368,7 @@ def test_the_keys_of_maas_are_the_racks_secrets(composed: Path, secrets: Path) -
     }
 
 
-def test_images_are_whole_on_the_disk(composed: Path) -> None:
+def test_seeded_maas_boot_images_are_complete_on_disk(composed: Path) -> None:
     maas = by_name("maas")
     state = json.loads(on_disk(composed, maas, f"{dhcp.DIRECTORY}/state.json"))
     files = [
@@ -381,7 +383,7 @@ def test_images_are_whole_on_the_disk(composed: Path) -> None:
     assert hashlib.sha256(text.encode()).hexdigest() == files[0]["sha256"]
 
 
-def test_what_maas_guest_enables_exists(composed: Path) -> None:
+def test_every_unit_enabled_in_the_maas_guest_exists(composed: Path) -> None:
     for unit in ("maas-regiond.service", "maas-dhcpd.service", "named.service"):
         where = f"etc/systemd/system/multi-user.target.wants/{unit}"
         disk = volumes.volume_path(

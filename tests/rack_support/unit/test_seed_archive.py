@@ -38,9 +38,7 @@ def mode(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_an_ordinary_directory_keeps_the_mode_that_the_image_has(
-    tmp_path: Path, target: Path
-) -> None:
+def test_seed_archive_keeps_the_mode_of_an_existing_directory(tmp_path: Path, target: Path) -> None:
     tree = tmp_path / "seed"
     (tree / "tmp").mkdir(parents=True)
     (tree / "tmp").chmod(0o755)
@@ -50,7 +48,7 @@ def test_an_ordinary_directory_keeps_the_mode_that_the_image_has(
     assert (target / "tmp/file").read_text() == "x"
 
 
-def test_a_directory_with_its_own_mode_brings_it(tmp_path: Path, target: Path) -> None:
+def test_seed_archive_applies_an_explicit_directory_mode(tmp_path: Path, target: Path) -> None:
     tree = tmp_path / "seed"
     (tree / "root/.ssh").mkdir(parents=True)
     (tree / "root/.ssh").chmod(0o700)
@@ -59,7 +57,7 @@ def test_a_directory_with_its_own_mode_brings_it(tmp_path: Path, target: Path) -
     assert mode(target / "root/.ssh") == 0o700
 
 
-def test_a_symlinked_directory_stays_a_link(tmp_path: Path, target: Path) -> None:
+def test_seed_archive_keeps_a_symlinked_directory_as_a_link(tmp_path: Path, target: Path) -> None:
     tree = tmp_path / "seed"
     (tree / "lib/systemd").mkdir(parents=True)
     (tree / "lib/systemd/unit").write_text("x")
@@ -68,7 +66,7 @@ def test_a_symlinked_directory_stays_a_link(tmp_path: Path, target: Path) -> Non
     assert (target / "usr/lib/systemd/unit").exists()
 
 
-def test_files_are_replaced_and_links_and_empty_directories_arrive(
+def test_seed_archive_replaces_files_and_creates_links_and_empty_directories(
     tmp_path: Path, target: Path
 ) -> None:
     tree = tmp_path / "seed"
@@ -86,7 +84,7 @@ def test_files_are_replaced_and_links_and_empty_directories_arrive(
     assert (target / "srv").is_dir()
 
 
-def test_the_hash_names_the_content(tmp_path: Path) -> None:
+def test_seed_hash_depends_on_the_content(tmp_path: Path) -> None:
     first, second = tmp_path / "a.tar", tmp_path / "b.tar"
     first.write_bytes(b"one")
     second.write_bytes(b"two")

@@ -83,7 +83,7 @@ def cards(machine: Machine) -> tuple[Card, ...]:
 
 @pytest.mark.parametrize("check", WRITTEN)
 @pytest.mark.parametrize("name", MACHINES)
-def test_what_is_written_has_no_finding(
+def test_seeded_host_configuration_passes_the_checks(
     name: str, check: str, composed: dict[str, HostBootFacts]
 ) -> None:
     rack = RACK
@@ -92,7 +92,9 @@ def test_what_is_written_has_no_finding(
     assert said.verdict == "pass" or (said.verdict == "n/a" and not bridged), said
 
 
-def test_what_the_seed_brings_is_really_looked_at(composed: dict[str, HostBootFacts]) -> None:
+def test_seeded_fstab_nic_names_and_resolvers_are_read_as_facts(
+    composed: dict[str, HostBootFacts],
+) -> None:
     for name, facts in composed.items():
         bridged = MACHINES[name].role == "hypervisor"
         assert len(facts.fstab.value or ()) == (4 if bridged else 1)

@@ -38,7 +38,7 @@ class Domain(NamedTuple):
         (Domain("running", "", 1), 0, "domstate"),
     ],
 )
-def test_what_counts_is_that_the_guest_runs(
+def test_guest_start_script_succeeds_only_if_the_guest_ends_up_running(
     programs: Path, tmp_path: Path, domain: Domain, ended: int, asked: str
 ) -> None:
     (tmp_path / "autostart").mkdir()

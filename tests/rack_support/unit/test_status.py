@@ -47,11 +47,13 @@ def answering(code: int, stdout: str = "", stderr: str = "") -> Answer:
     return run  # type: ignore[return-value]
 
 
-def test_the_mark_is_looked_for_where_replays_leave_it() -> None:
+def test_rack_status_and_incident_replay_use_the_same_machine_for_the_drift_marker() -> None:
     assert PVE.machines[-1].name == [*RACK.nodes][-1]
 
 
-def test_a_drift_that_is_applied_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rack_status_is_unhealthy_and_names_an_applied_misconfiguration(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(ssh, "run", answering(0, "gone@efi\n"))
     monkeypatch.setattr(status, "read_status", ready)
     monkeypatch.setattr(host, "require_root", lambda: None)
@@ -64,7 +66,9 @@ def test_a_drift_that_is_applied_is_told(monkeypatch: pytest.MonkeyPatch) -> Non
     assert found.exit_code == 1
 
 
-def test_a_rack_without_one_is_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rack_status_is_healthy_without_an_applied_misconfiguration(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(ssh, "run", answering(0))
     now = add_applied_drift(ready())
     assert (now.drift, now.drift_unread, now.healthy) == ("", "", True)
@@ -83,7 +87,7 @@ def too_late(*_: object, **__: object) -> subprocess.CompletedProcess[str]:
         ("Off", answering(0), "the rack is ready, and the power state of nas1 is Off"),
     ],
 )
-def test_what_nobody_can_read_is_told(
+def test_rack_status_reports_an_unreadable_drift_marker(
     monkeypatch: pytest.MonkeyPatch, power: str, answer: Answer, said: str
 ) -> None:
     monkeypatch.setattr(ssh, "run", answer)
@@ -94,7 +98,7 @@ def test_what_nobody_can_read_is_told(
     assert now.as_json()["drift"] is None
 
 
-def test_starts_that_were_repeated_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rack_status_reports_starts_that_were_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ssh, "run", answering(0))
     now = status.add_machine_details(ready())
     assert now.as_json()["repeated_starts"] == {"maas": 2, "k3s1": 1}
@@ -103,7 +107,7 @@ def test_starts_that_were_repeated_are_told(monkeypatch: pytest.MonkeyPatch) -> 
     assert status.add_machine_details(ready(pve1="Off")).repeated == {}
 
 
-def test_who_does_not_answer_yet_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rack_status_names_hosts_that_do_not_respond_yet(monkeypatch: pytest.MonkeyPatch) -> None:
     opened = {"open": [name for name in readiness_ports(PVE) if name not in {"maas", "dns2"}]}
     monkeypatch.setattr(client, "call", lambda *_, **__: opened)
     now = status.add_machine_details(replace(ready(), record=replace(ENTRY, phase="not ready")))
@@ -111,11 +115,11 @@ def test_who_does_not_answer_yet_is_named(monkeypatch: pytest.MonkeyPatch) -> No
     assert "no answer from maas, dns2" in now.as_text()
 
 
-def test_no_rack_has_no_drift() -> None:
+def test_stopped_rack_reports_no_applied_misconfiguration() -> None:
     assert add_applied_drift(Status(None, {}, kvm=False, problem="")).drift_unread == ""
 
 
-def test_a_machine_that_rebooted_because_its_emulator_crashed_is_told_of() -> None:
+def test_rack_status_reports_a_machine_that_rebooted_after_a_qemu_crash() -> None:
     now = ready()
     now.machines["pve1"]["crashes"] = 1
     now.machines["pve2"]["crashes"] = 0

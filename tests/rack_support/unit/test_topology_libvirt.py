@@ -37,7 +37,7 @@ def composed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 class TestInventory:
     """It is written by hand, as an owner's is."""
 
-    def test_machines(self) -> None:
+    def test_libvirt_inventory_declares_the_machines_of_the_topology(self) -> None:
         assert (INVENTORY.site, INVENTORY.domain, INVENTORY.rack) == (
             *(LIBVIRT.site, LIBVIRT.domain, LIBVIRT.name),
         )
@@ -46,12 +46,12 @@ class TestInventory:
             for it in LIBVIRT.machines
         }
 
-    def test_guests(self) -> None:
+    def test_libvirt_inventory_declares_the_guests_of_the_topology(self) -> None:
         assert {(name, it.node, it.address, it.mac) for name, it in INVENTORY.guests.items()} == {
             (it.name, it.node, it.address, it.mac) for it in LIBVIRT.guests
         }
 
-    def test_names_and_the_address_of_the_routers(self) -> None:
+    def test_libvirt_inventory_has_the_dns_names_and_virtual_ip_of_the_topology(self) -> None:
         assert INVENTORY.dns is not None
         told = {name: str(*it.addresses) for name, it in INVENTORY.dns.names.items()}
         assert told == {
@@ -65,7 +65,7 @@ class TestInventory:
 
 
 @pytest.mark.parametrize("guest", LIBVIRT.guests, ids=lambda guest: guest.name)
-def test_a_domain_names_a_disk_that_is_there(composed: Path, guest: Guest) -> None:
+def test_each_libvirt_domain_refers_to_an_existing_disk(composed: Path, guest: Guest) -> None:
     """On its host's data disk, or on the export that the host mounts there."""
     definition = ET.parse(composed / guest.node / f"root/etc/libvirt/lxc/{guest.name}.xml")
     sources = [it.attrib["dir"] for it in definition.iterfind(".//filesystem/source")]
@@ -82,7 +82,7 @@ def test_a_domain_names_a_disk_that_is_there(composed: Path, guest: Guest) -> No
     assert read.stdout == f"{guest.name}\n"
 
 
-def test_pairs_are_on_two_hosts(composed: Path) -> None:
+def test_redundant_guests_are_placed_on_different_hosts(composed: Path) -> None:
     for role in ("router", "app"):
         assert len({it.node for it in LIBVIRT.guests if it.role == role}) == len(HOSTS)
     for host in HOSTS:

@@ -43,23 +43,23 @@ def held(ip: str, mac: str | None = MAC, kind: ReservationKind = "reservedip") -
     return Reservation(ip=ip, kind=kind, mac=mac, hostname=None, subnet=1, source="maas")
 
 
-def test_what_is_seen_inside_the_guest() -> None:
+def test_discover_uses_the_ip_address_that_the_guest_reports() -> None:
     assert address_of(guest(CARD, {MAC: ("192.0.2.9",)}), {}) == Known("192.0.2.9", MAC)
 
 
-def test_the_first_card_that_has_one() -> None:
+def test_discover_uses_the_first_nic_that_has_an_ip_address() -> None:
     seen = {MAC: (), SECOND: ("192.0.2.9",)}
     assert address_of(guest(BOTH, seen), {}) == Known("192.0.2.9", SECOND)
 
 
 @pytest.mark.parametrize("useless", ["169.254.3.4", "127.0.0.1", "0.0.0.0", "fe80::1", "x"])
-def test_what_is_no_address_of_the_lan(useless: str) -> None:
+def test_discover_ignores_guest_addresses_that_are_not_lan_addresses(useless: str) -> None:
     assert address_of(guest(CARD, {MAC: (useless,)}), {}) == Unknown("it reports no address")
     found = address_of(guest(CARD, {MAC: (useless, "192.0.2.9")}), {})
     assert found == Known("192.0.2.9", MAC)
 
 
-def test_of_several_a_person_decides() -> None:
+def test_discover_asks_the_user_to_choose_when_a_guest_has_several_addresses() -> None:
     several = {MAC: ("192.0.2.100", "192.0.2.9")}
     found = address_of(guest(CARD, several), {})
     assert found == Known(
@@ -74,7 +74,7 @@ def test_of_several_a_person_decides() -> None:
     assert address_of(guest(config, several), {}) == found
 
 
-def test_as_it_is_configured_when_nobody_sees_it() -> None:
+def test_discover_uses_the_configured_address_when_the_guest_reports_none() -> None:
     config = {**CARD, "ipconfig0": "ip=192.0.2.9/24,gw=192.0.2.1"}
     told = "configured in ipconfig0, but the guest did not report it"
     assert address_of(guest(config), {}) == Known("192.0.2.9", MAC, told)
@@ -83,7 +83,7 @@ def test_as_it_is_configured_when_nobody_sees_it() -> None:
     assert address_of(guest(container, {}, "lxc"), {}) == Known("192.0.2.9", MAC, told)
 
 
-def test_as_maas_reserves_it_when_it_is_one_address_of_the_card() -> None:
+def test_discover_uses_a_maas_reservation_only_if_the_nic_has_exactly_one() -> None:
     told = "reserved by MAAS, but the guest did not report it"
     assert address_of(guest(CARD), reserved_by_mac([held("192.0.2.9")])) == Known(
         "192.0.2.9", MAC, told
@@ -97,7 +97,7 @@ def test_as_maas_reserves_it_when_it_is_one_address_of_the_card() -> None:
         assert address_of(guest(CARD), reserved_by_mac(others)) == lost
 
 
-def test_why_there_is_none() -> None:
+def test_discover_explains_why_the_address_of_a_guest_is_unknown() -> None:
     assert address_of(guest(None), {}) == Unknown(
         "its configuration could not be read: pve2 is offline"
     )
@@ -118,16 +118,16 @@ def test_why_there_is_none() -> None:
         ("https://192.0.2.11:8006/?console=kvm#v1:0:18:4", "192.0.2.11", 8006),
     ],
 )
-def test_where_an_api_is(text: str, host: str, port: int) -> None:
+def test_proxmox_url_is_parsed_into_host_and_port(text: str, host: str, port: int) -> None:
     assert parse_proxmox_url(text) == Entrance(host, port)
 
 
 @pytest.mark.parametrize("text", ["https://192.0.2.53:5443", "https://192.0.2.53:5443/MAAS/"])
-def test_where_maas_is(text: str) -> None:
+def test_maas_url_is_normalised_to_its_base_path(text: str) -> None:
     assert maas_url(text) == "https://192.0.2.53:5443/MAAS"
 
 
 @pytest.mark.parametrize("text", ["192.0.2.53:5240/MAAS", "ftp://x/MAAS", "https://x/MAAS/r/"])
-def test_what_is_no_url_of_maas(text: str) -> None:
+def test_invalid_maas_url_is_a_usage_error(text: str) -> None:
     with pytest.raises(UsageError, match="--maas"):
         maas_url(text)

@@ -50,7 +50,7 @@ def complete_entry(written):
     return parse(edited, "edited").guests["web"]
 
 
-def test_vm_in_the_arp_table_is_declared(monkeypatch):
+def test_discover_declares_an_agentless_vm_whose_address_is_in_the_arp_table(monkeypatch):
     table = f"192.0.2.1 52:54:00:00:00:01\n169.254.1.1 {MAC}\n{ADDRESS} {MAC}"
     result = discover(monkeypatch, node_with_vm(arp_table=table))
     web = parse(result.stdout, "written").guests["web"]
@@ -64,7 +64,9 @@ def test_temporary_inventory_of_verify_does_not_depend_on_the_arp_table():
 
 
 @pytest.mark.parametrize("settings", [{}, {"error": LOST, "agent": "enabled=0"}])
-def test_vm_without_an_address_is_proposed_without_a_warning(monkeypatch, settings):
+def test_discover_suggests_an_entry_for_an_agentless_vm_without_an_address_and_does_not_warn(
+    monkeypatch, settings
+):
     result = discover(monkeypatch, node_with_vm(**settings))
     assert "may be missing" not in result.stderr + result.stdout
     assert "the guest web needs an address" in result.stderr
@@ -78,7 +80,7 @@ def test_configured_agent_that_does_not_respond_is_a_warning(monkeypatch):
     assert complete_entry(result.stdout).agent
 
 
-def test_libvirt_domain_without_an_address_is_proposed(tmp_path):
+def test_discover_suggests_an_entry_for_a_libvirt_domain_without_an_address(tmp_path):
     host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT, "domifaddr": ""})
     web = complete_entry(text(survey_domains(host, "kvm1")))
     assert (web.node, web.agent) == ("kvm1", False)

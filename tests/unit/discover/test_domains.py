@@ -51,7 +51,7 @@ def virsh(root: Path, answers: Mapping[str, str] = {}) -> Host:
     return Host(root, {**ANSWERS, "domifaddr": LEASED, **answers})
 
 
-def test_a_guest_with_an_agent(tmp_path: Path) -> None:
+def test_discover_gets_the_address_of_a_libvirt_guest_from_its_agent(tmp_path: Path) -> None:
     host = virsh(tmp_path)
     inventory = parse(text(survey_domains(host, "kvm1")), "written")
     guest = inventory.guests["web"]
@@ -61,7 +61,7 @@ def test_a_guest_with_an_agent(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(VIRSH is None, reason="no virsh on this machine: install libvirt-clients")
-def test_a_genuine_virsh(tmp_path: Path) -> None:
+def test_discover_reads_a_guest_from_the_test_driver_of_a_real_virsh(tmp_path: Path) -> None:
     """With libvirt's own driver for tests, which is a host in the memory of virsh."""
     host = Host(tmp_path, {})
     host.program("virsh", f'shift 2; exec {VIRSH} --connect test:///default "$@"')
@@ -70,7 +70,7 @@ def test_a_genuine_virsh(tmp_path: Path) -> None:
     assert (str(guest.address), guest.mac) == ("192.168.122.3", "aa:bb:cc:dd:ee:ff")
 
 
-def test_one_without_an_agent_has_the_address_that_its_host_knows(tmp_path: Path) -> None:
+def test_agentless_libvirt_guest_gets_the_address_that_its_host_knows(tmp_path: Path) -> None:
     host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT})
     written = text(survey_domains(host, "kvm1"))
     assert str(parse(written, "written").guests["web"].address) == "192.168.122.62"
@@ -88,7 +88,7 @@ def test_one_without_an_agent_has_the_address_that_its_host_knows(tmp_path: Path
         ({"domiflist": ""}, "it has no NIC"),
     ],
 )
-def test_one_without_a_known_address_is_a_comment(
+def test_libvirt_guest_without_a_known_address_is_written_as_a_comment(
     tmp_path: Path, answers: dict[str, str], why: str
 ) -> None:
     host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT, **answers})
@@ -101,13 +101,15 @@ def test_one_without_a_known_address_is_a_comment(
     ("called", "name", "domain"),
     [("Web.Lan", "web", "Web.Lan"), ("12", "12", UUID), ("my web", "my-web", UUID)],
 )
-def test_a_name_that_no_inventory_has(tmp_path: Path, called: str, name: str, domain: str) -> None:
+def test_libvirt_domain_name_is_converted_to_a_valid_inventory_name(
+    tmp_path: Path, called: str, name: str, domain: str
+) -> None:
     info = ANSWERS["dominfo"].replace("Name:           web", f"Name:           {called}")
     inventory = parse(text(survey_domains(virsh(tmp_path, {"dominfo": info}), "kvm1")), "written")
     assert {key: guest.domain for key, guest in inventory.guests.items()} == {name: domain}
 
 
-def test_a_guest_that_was_read_itself_is_no_node(tmp_path: Path) -> None:
+def test_guest_that_was_also_read_over_ssh_is_not_declared_as_a_node(tmp_path: Path) -> None:
     domains = survey_domains(virsh(tmp_path), "kvm1")
     inventory = parse(text(domains, found("shop", GUEST), found("web", "192.0.2.77")), "written")
     assert [*inventory.nodes] == ["kvm1", "web"]
@@ -115,14 +117,16 @@ def test_a_guest_that_was_read_itself_is_no_node(tmp_path: Path) -> None:
     assert (guest.domain, guest.ssh) == ("web", True)
 
 
-def test_guests_that_are_not_known_are_told(tmp_path: Path) -> None:
+def test_discover_reports_a_libvirt_host_whose_guests_cannot_be_listed(tmp_path: Path) -> None:
     host = virsh(tmp_path, {"list.error": "error: failed to connect to the hypervisor"})
     written = text(survey_domains(host, "kvm1"))
     assert "the guests of kvm1 could not be read: exit 1: error: failed to connect" in written
     assert "guests: {}" in written
 
 
-def test_a_nas_may_be_a_guest_whose_address_is_not_known(tmp_path: Path) -> None:
+def test_nfs_server_is_not_declared_as_a_node_while_it_may_be_an_unidentified_guest(
+    tmp_path: Path,
+) -> None:
     mounted = "/dev/sda1 / ext4 rw 0 0\n192.0.2.99:/srv /mnt/srv nfs4 rw 0 0"
     client = found("web1", "192.0.2.21", mounted=mounted)
     known = parse(text(survey_domains(virsh(tmp_path), "kvm1"), client), "written")
@@ -131,7 +135,7 @@ def test_a_nas_may_be_a_guest_whose_address_is_not_known(tmp_path: Path) -> None
     assert "nas1" not in parse(text(silent, client), "written").nodes
 
 
-def test_beside_the_machines_of_maas(tmp_path: Path) -> None:
+def test_discover_combines_libvirt_hosts_with_the_machines_of_maas(tmp_path: Path) -> None:
     """One host is known to MAAS, the one with libvirt is not."""
     link = Link(mode="static", address="192.0.2.21", subnet=None)
     card = Interface(name="eth0", mac=None, links=(link,))
@@ -146,7 +150,7 @@ def test_beside_the_machines_of_maas(tmp_path: Path) -> None:
     assert ([*inventory.nodes], [*inventory.guests]) == (["box", "kvm1"], ["web"])
 
 
-def test_a_name_that_is_taken_gets_that_of_its_node_and_then_a_number() -> None:
+def test_duplicate_guest_name_is_made_unique_with_its_node_name_and_then_a_number() -> None:
     web = DomainSeen.model_construct(name="web")
     names = [_unused_guest_name(web, "kvm1", taken) for taken in ((), {"web"}, {"web", "web-kvm1"})]
     assert names == ["web", "web-kvm1", "web-2"]

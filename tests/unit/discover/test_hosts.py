@@ -121,7 +121,7 @@ def written(done: Typed) -> Inventory:
 ONE, TWO, THREE = "127.0.0.11", "127.0.0.12", "127.0.0.13"
 
 
-def test_a_site_of_a_nas_a_docker_host_and_a_name_server(
+def test_discover_writes_an_inventory_for_a_nas_a_docker_host_and_a_dns_server(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shot = [
@@ -210,7 +210,7 @@ def test_comparison_names_a_service_that_the_inventory_lacks():
     assert "#   box: runs: [docker]" not in render_comparison(found, found, "site.yaml")
 
 
-def test_a_name_server_that_does_not_answer_is_no_name_server(
+def test_unresponsive_dns_server_is_not_declared(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     silent = Observed[tuple[str, ...]](source="dns", error="timeout")
@@ -233,19 +233,21 @@ def test_a_name_server_that_does_not_answer_is_no_name_server(
         ("pi@[2001:db8::21]:22", ("pi", "2001:db8::21", 22)),
     ],
 )
-def test_how_a_host_is_written(text: str, right: tuple[str, str, int | None]) -> None:
+def test_ssh_destination_is_parsed_into_user_host_and_port(
+    text: str, right: tuple[str, str, int | None]
+) -> None:
     assert parse_ssh_destination(text) == right
 
 
 @pytest.mark.parametrize(
     "text", ["", "a b", "-oProxyCommand=x", "a:0", "a:ssh", "@", "x y@a", "[a]:1"]
 )
-def test_what_names_no_host(text: str) -> None:
+def test_invalid_ssh_destination_is_a_usage_error(text: str) -> None:
     with pytest.raises(UsageError, match=r"write |use a port"):
         parse_ssh_destination(text)
 
 
-def test_over_ipv6(tmp_path: Path) -> None:
+def test_discover_reads_a_host_and_its_listeners_over_ipv6(tmp_path: Path) -> None:
     """Also who listens there: on every address of IPv6, on its own, on the loopback alone."""
     every, own = "0" * 32, "B80D0120000000000000000021000000"
     lines = (f"{every}:0050", f"{own}:01BB", "0" * 24 + "01000000:1538", "0100007F:1538")
@@ -260,7 +262,9 @@ def test_over_ipv6(tmp_path: Path) -> None:
     )
 
 
-def test_one_machine_is_one_node_and_clones_keep_their_own(tmp_path: Path) -> None:
+def test_two_addresses_of_one_machine_give_one_node_but_clones_stay_separate(
+    tmp_path: Path,
+) -> None:
     hosts = {
         ONE: plain("raspberrypi", ONE, THREE),
         TWO: plain("raspberrypi", TWO),
@@ -283,7 +287,9 @@ def test_one_machine_is_one_node_and_clones_keep_their_own(tmp_path: Path) -> No
     assert written(again).nodes == found.nodes
 
 
-def test_names_from_ansible_and_what_hosts_say_is_text(tmp_path: Path) -> None:
+def test_names_from_ansible_and_from_hosts_cannot_inject_yaml_into_the_inventory(
+    tmp_path: Path,
+) -> None:
     odd = plain("x\n", ONE)
     odd["own_name"] = "no: {a: 1}\n192.0.2.1 STREAM"
     odd["mounted"] += "\n192.0.2.9:/a\\040b /mnt/#\\040{x} nfs rw 0 0"
@@ -317,7 +323,7 @@ def test_an_unknown_host_key_is_shown_with_the_command_that_adds_it(tmp_path: Pa
         assert (missing.code, missing.stderr.count("accept the key, run")) == (1, 2)
 
 
-def test_a_refused_login_names_user_and_remedy(tmp_path: Path) -> None:
+def test_refused_ssh_login_is_reported_with_the_user_and_a_fix(tmp_path: Path) -> None:
     with site(tmp_path, {ONE: plain("a", ONE)}) as home:
         (tmp_path / "host0" / "authorized_keys").write_text("")
         done = home.all()
@@ -326,9 +332,7 @@ def test_a_refused_login_names_user_and_remedy(tmp_path: Path) -> None:
     assert "accept the key, run" not in done.stderr, "its key is known"
 
 
-def test_hosts_without_an_answer_are_left_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_discover_omits_unreachable_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One hangs after the login, one accepts connections and is silent, one has no shell."""
     monkeypatch.setattr(discover_hosts, "HOST_S", 3.0)
     hosts = {ONE: plain("a", ONE), TWO: "/bin/sleep 20", THREE: "/bin/echo no shell here"}
@@ -345,7 +349,7 @@ def test_hosts_without_an_answer_are_left_out(
     assert "no host responded, so no inventory was written" in alone.stderr
 
 
-def test_a_host_with_busybox_alone_is_a_node_all_the_same(tmp_path: Path) -> None:
+def test_host_with_only_busybox_is_still_declared_as_a_node(tmp_path: Path) -> None:
     """No systemctl, no ip -j, no getent: what it does not show is told."""
     small = {"kinds": "nas", "listeners": "00000000:0050", "mounted": "/dev/sda1 / ext4 rw 0 0"}
     with site(tmp_path, {ONE: small}) as home:
@@ -355,7 +359,9 @@ def test_a_host_with_busybox_alone_is_a_node_all_the_same(tmp_path: Path) -> Non
     assert "could not read the Docker containers of host-127-0-0-11: exit 127" in done.stdout
 
 
-def test_compare_shows_both_sides_and_changes_nothing(tmp_path: Path) -> None:
+def test_discover_compare_shows_differences_in_both_directions_without_writing(
+    tmp_path: Path,
+) -> None:
     hosts = {ONE: plain("a", ONE), TWO: plain("b", TWO)}
     hosts[TWO]["mounted"] += f"\n{ONE}:/srv /mnt/srv nfs rw 0 0"
     with site(tmp_path, hosts) as home:
@@ -379,7 +385,7 @@ def test_compare_shows_both_sides_and_changes_nothing(tmp_path: Path) -> None:
     assert ([*more.nodes], more.mounts["b-srv"].host) == (["first", "b"], "b")
 
 
-def test_merge_adds_what_is_new_and_keeps_every_line(tmp_path: Path) -> None:
+def test_discover_merge_adds_new_entries_and_keeps_every_existing_line(tmp_path: Path) -> None:
     hosts = {ONE: plain("a", ONE), TWO: plain("b", TWO)}
     hosts[TWO]["mounted"] += f"\n{ONE}:/srv /mnt/srv nfs rw 0 0"
     mine = f"""\
@@ -414,7 +420,7 @@ hold: 20s"""
 
 
 @needs_captures
-def test_beside_an_api_what_both_show_is_one_node(tmp_path: Path) -> None:
+def test_host_found_by_both_the_proxmox_api_and_ssh_is_declared_once(tmp_path: Path) -> None:
     """Proxmox VE shows pve1 and a guest; ssh reads both, and a NAS that no API shows."""
     authority = Authority.make(tmp_path)
     hosts = {
@@ -442,7 +448,7 @@ def test_beside_an_api_what_both_show_is_one_node(tmp_path: Path) -> None:
     assert ([*only.nodes], only.ssh) == (["pve1"], "none"), "the API answers all the same"
 
 
-def test_beside_maas_a_machine_that_is_not_read_has_no_login() -> None:
+def test_maas_machine_that_was_not_read_over_ssh_is_declared_without_a_login() -> None:
     def machine(name: str, address: str) -> MaasNode:
         link = Link(mode="static", address=address, subnet=None)
         card = Interface(name="eth0", mac=None, links=(link,))
@@ -464,7 +470,9 @@ def test_beside_maas_a_machine_that_is_not_read_has_no_login() -> None:
     assert [*parse(render_maas_inventory(nothing, "today", read), "written").nodes] == ["other"]
 
 
-def test_a_server_that_only_its_clients_show_is_a_nas_without_a_login(tmp_path: Path) -> None:
+def test_file_server_known_only_from_its_clients_is_declared_as_a_nas_without_a_login(
+    tmp_path: Path,
+) -> None:
     """Unless it was to be read, and did not answer: its owner then has a login there."""
     client = plain("a", ONE)
     client["mounted"] += f"\n{TWO}:/srv /mnt/srv nfs4 rw 0 0\n{TWO}:/old /mnt/old nfs rw 0 0"
@@ -481,7 +489,7 @@ def test_a_server_that_only_its_clients_show_is_a_nas_without_a_login(tmp_path: 
     assert f"#   nas1:\n#     address: {TWO}\n" in tried.stdout
 
 
-def test_a_nas_that_lets_us_in_for_files_alone_has_its_own_name(tmp_path: Path) -> None:
+def test_nas_with_an_sftp_only_login_keeps_its_given_name(tmp_path: Path) -> None:
     """It is read by nothing but its clients, also where guests of libvirt are not known."""
     client = plain("a", ONE, kinds="libvirt")
     client["mounted"] += f"\n{TWO}:/srv /mnt/srv nfs4 rw 0 0"
@@ -499,7 +507,7 @@ def test_a_nas_that_lets_us_in_for_files_alone_has_its_own_name(tmp_path: Path) 
     assert [*by_address.nodes] == ["a", "nas1"]
 
 
-def test_hosts_with_libvirt_by_the_urls_that_virsh_takes(tmp_path: Path) -> None:
+def test_discover_reads_libvirt_hosts_from_virsh_connection_urls(tmp_path: Path) -> None:
     """Two of them, one also as a plain host; where no socket shows, virsh says what is wrong."""
     hosts = {ONE: plain("kvm1", ONE, kinds="libvirt"), TWO: plain("kvm2", TWO)}
     with site(tmp_path, hosts) as home:
@@ -532,13 +540,13 @@ def test_hosts_with_libvirt_by_the_urls_that_virsh_takes(tmp_path: Path) -> None
         ("qemu+ssh://a/system?keyfile=/nowhere/id", "keyfile"),
     ],
 )
-def test_a_libvirt_url_that_leads_to_no_login(url: str, said: str) -> None:
+def test_unusable_libvirt_url_is_a_usage_error_that_hides_its_password(url: str, said: str) -> None:
     done = typed("discover", "--libvirt", url)
     assert (done.code, done.stdout) == (2, "")
     assert said in done.stderr
     assert "hunter2" not in done.stderr
 
 
-def test_an_ipv6_host_with_libvirt() -> None:
+def test_libvirt_url_with_an_ipv6_address_is_parsed() -> None:
     found = parse_libvirt_url("qemu+ssh://root@[2001:db8::21]:2222/system")
     assert (found.user, found.host, found.port) == ("root", "2001:db8::21", 2222)

@@ -37,7 +37,7 @@ def discovered(
     return render_maas_inventory(maas, "today", Hosts((host,)))
 
 
-def test_device_with_the_mac_of_a_guest_is_not_left_out(tmp_path: Path) -> None:
+def test_maas_device_with_the_mac_of_a_guest_is_not_reported_as_omitted(tmp_path: Path) -> None:
     text = discovered(tmp_path)
     assert "left out: box" not in text
     assert "left out: printer" in text
@@ -62,7 +62,7 @@ def test_address_outside_the_subnets_of_maas_is_not_queried() -> None:
     assert find_maas_services(WELL, "127.0.0.1", lookup, lambda _: None) == NO_SERVICES
 
 
-def test_only_a_directly_connected_interface_is_chosen(tmp_path: Path) -> None:
+def test_dhcp_probe_interface_is_chosen_only_if_it_is_directly_connected(tmp_path: Path) -> None:
     (tmp_path / "proc/net").mkdir(parents=True)
     (tmp_path / "proc/net/route").write_text(
         "Iface\nwlan0 00000000 010200C0 0003 0 0 0 00000000\n"

@@ -49,7 +49,7 @@ def differences(found: str, declared: Inventory) -> str:
 BY_NAME = "rackups@nas1.lab.test:3493 1 mon x slave"
 
 
-def test_primary_and_secondaries_are_written() -> None:
+def test_discover_writes_the_nut_primary_and_its_secondaries() -> None:
     text = rack(BY_NAME)
     fed = {"feeds": ("nas1", "pve1", "pve2"), "secondaries": ("pve1", "pve2")}
     assert supplies(text) == {"rackups": {"host": "nas1", "name": "rackups", **fed}}
@@ -57,7 +57,7 @@ def test_primary_and_secondaries_are_written() -> None:
     assert power.PASSWORD not in text
 
 
-def test_a_server_that_was_not_read_is_written_by_its_address() -> None:
+def test_nut_server_that_was_not_read_is_declared_by_its_address() -> None:
     text = text_of(
         host("pve1", 11, "ups@192.0.2.99 1 u x slave"), host("pve2", 12, "b@box 1 u x slave")
     )
@@ -66,13 +66,13 @@ def test_a_server_that_was_not_read_is_written_by_its_address() -> None:
     assert "pve2 monitors b on box, an unknown machine" in text
 
 
-def test_a_site_without_a_ups_hears_nothing() -> None:
+def test_inventory_of_a_site_without_a_ups_has_no_power_section() -> None:
     text = text_of(host("pve1", 11))
     assert "power" not in text
     assert "UPS" not in text
 
 
-def test_drift_is_noticed_both_ways() -> None:
+def test_discover_compare_reports_ups_differences_in_both_directions() -> None:
     two, three = rack(), rack(BY_NAME)
     assert differences(two, parse(two, "home")) == "# home.yaml has everything that was discovered."
     joined = differences(three, parse(two, "home"))
@@ -84,7 +84,7 @@ def test_drift_is_noticed_both_ways() -> None:
     )
 
 
-def test_a_new_ups_is_merged_unless_it_is_declared_as_ups() -> None:
+def test_discover_merge_adds_a_ups_unless_the_ups_key_already_declares_it() -> None:
     before = text_of(host("nas1", 20), host("pve1", 11), host("pve2", 12))
     found = parse(rack(), "found")
     assert supplies(

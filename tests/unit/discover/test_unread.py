@@ -36,7 +36,7 @@ def discover(monkeypatch):
         ("libvirt\nincus", {"domains": Observed(source="ssh", value=())}, "add them by hand"),
     ],
 )
-def test_unlisted_guests_are_reported_with_a_remedy(discover, kinds, fields, remedy):
+def test_failure_to_list_guests_is_reported_with_a_fix(discover, kinds, fields, remedy):
     result = discover(kinds, **fields)
     for text in (result.stderr, result.stdout):
         assert "guests of kvm1 were not listed" in text
@@ -50,13 +50,13 @@ def test_listed_guest_that_cannot_be_read_is_reported(discover, tmp_path):
         assert "the guest web of kvm1 could not be read" in text
 
 
-def test_complete_list_has_no_warning(discover, tmp_path):
+def test_complete_guest_list_gives_no_warning(discover, tmp_path):
     result = discover("libvirt", domains=LibvirtDriver().discover_guests(virsh(tmp_path), "kvm1"))
     assert "may be missing" not in result.stderr + result.stdout
 
 
 @pytest.mark.parametrize(("patience", "error"), [(1, "no answer within 1 s"), (30, None)])
-def test_patience_extends_the_timeout_of_a_section(tmp_path, patience, error):
+def test_patience_setting_extends_the_timeout_of_a_discovery_command(tmp_path, patience, error):
     section = shell_section("slow", 1, "sleep 1.5")
     answers = run(virsh(tmp_path), "kvm1", [section], timeout_s=20, patience=patience)
     assert answers["slow"].error == error

@@ -29,13 +29,13 @@ def staying_down(drills=(), **changes):
 
 
 @pytest.mark.parametrize("passed_drills", [0, 2])
-def test_blocked_guest_and_its_services_stay_down(passed_drills):
+def test_forecast_says_that_a_guest_with_a_start_blocker_and_its_services_stay_down(passed_drills):
     subjects = staying_down([drill(REBOOT)] * passed_drills)
     assert {"guest/maas", "dns/maas"} <= subjects
     assert "node/pve1" not in subjects
 
 
-def test_check_of_a_hypervisor_blocks_the_guests_that_it_names():
+def test_failed_hypervisor_check_marks_the_guests_that_it_names_as_not_starting():
     assert "guest/maas" in staying_down(
         check="images_are_there", target="pve1", touches=("pve1", "maas")
     )
@@ -51,11 +51,11 @@ def test_check_of_a_hypervisor_blocks_the_guests_that_it_names():
         {"target": "k3s1"},
     ],
 )
-def test_other_findings_block_no_guest(changes):
+def test_findings_unrelated_to_guest_startup_do_not_block_a_guest_in_the_forecast(changes):
     assert not staying_down(**changes)
 
 
-def test_every_start_check_exists():
+def test_every_check_that_the_forecast_treats_as_a_start_blocker_exists():
     subjects = ("guest_boot", "guest_network", "guest_volumes", "libvirt", "incus")
     assert checks_in(*(f"test_{name}" for name in subjects)).keys() >= START_CHECKS
     assert checks_in("test_fstab", "test_mounts").keys() >= MOUNT_CHECKS

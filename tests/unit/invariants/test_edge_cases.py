@@ -43,7 +43,7 @@ def test_pass_fail_and_unproven_have_exit_codes_0_1_and_3():
 
 
 @pytest.mark.parametrize(("reasons", "text"), [("abc", "a; b; c"), ("abcd", "a; b; c; and 1 more")])
-def test_judgement_shows_three_reasons_and_keeps_all_as_evidence(reasons, text):
+def test_failed_invariant_shows_three_reasons_and_keeps_all_as_evidence(reasons, text):
     findings = Findings("name", "target")
     for reason in reasons:
         findings.failed(reason)
@@ -104,7 +104,7 @@ def test_maas_that_stays_down_fails_with_its_last_error(down, detail, broken, ve
         ((194.0, 999.0), (194.0, 999.0), "fail", "at once for 6.0s..."),
     ],
 )
-def test_group_fails_only_if_it_was_certainly_down_for_longer_than_its_grace(
+def test_redundant_group_fails_only_if_certainly_down_for_longer_than_its_grace_period(
     box, far, verdict, reason
 ):
     found = never.judged(never.evidence(*map(series, never.MEMBERS, (box, far))))
@@ -119,7 +119,7 @@ def test_group_fails_only_if_it_was_certainly_down_for_longer_than_its_grace(
     ],
     ids=["gap, then outage", "outage with a slow answer, then gap"],
 )
-def test_gap_in_the_samples_beside_an_outage_is_one_possible_outage(
+def test_sampling_gap_next_to_an_outage_is_counted_as_part_of_one_possible_outage(
     failed, unsampled, slow, length
 ):
     times = (it for it in range(90, 201) if it not in unsampled)
@@ -176,7 +176,9 @@ def mounts(source, target="/srv"):
         ),
     ],
 )
-def test_facts_of_a_host_without_a_state_are_compared_by_the_same_rules(before, after, expected):
+def test_basic_host_facts_are_compared_by_the_same_rules_as_a_full_host_state(
+    before, after, expected
+):
     assert [
         (it.path, it.before, it.after) for it in host_differences("a1", before, after)
     ] == expected
@@ -203,7 +205,7 @@ def test_oom_kills_are_counted_from_the_start_of_the_same_boot(boot_id, was, now
     assert first(nobody_killed(), evidence) == (verdict, Ending(reason))
 
 
-def test_project_without_a_sentinel_passes_and_says_that_its_data_is_unchecked():
+def test_compose_project_without_a_sentinel_file_passes_with_its_data_marked_unchecked():
     compose = {"shop": {"guest": "box", "directory": "/opt/shop", "services": ["web"]}}
     evidence = put(
         good(inventory=site(compose=compose)), "after", "compose.shop.sentinel_sha256", lost()
@@ -232,7 +234,7 @@ def test_tolerating_one_dhcp_reservation_does_not_hide_the_loss_of_another(kept,
     assert first(reservations_kept(), evidence) == (verdict, Ending(reason))
 
 
-def test_virtual_address_is_unproven_if_a_holder_is_known_only_from_its_neighbours():
+def test_virtual_ip_is_unproven_if_a_host_is_known_only_from_the_arp_table():
     evidence = put(virtual.moved(after=()), "after", "guests.far.interfaces", seen({}, NEIGHBOURS))
     assert virtual.held(evidence).verdict == "unproven"
 
@@ -241,7 +243,7 @@ def test_virtual_address_is_unproven_if_a_holder_is_known_only_from_its_neighbou
 @pytest.mark.parametrize(
     ("fact", "value"), [("failed_units", ("a",)), ("system_state", "degraded")]
 )
-def test_host_whose_whole_state_is_compared_is_not_judged_by_its_facts_too(
+def test_host_with_a_full_state_comparison_is_not_also_compared_by_its_basic_facts(
     compared, verdict, fact, value
 ):
     evidence = put(
@@ -251,19 +253,19 @@ def test_host_whose_whole_state_is_compared_is_not_judged_by_its_facts_too(
 
 
 @pytest.mark.parametrize(("name", "verdict"), [("a1", "pass"), ("a2", "fail")])
-def test_new_kernel_is_left_to_the_state_comparison_only_on_a_rebooted_host(name, verdict):
+def test_drift_check_allows_a_new_kernel_only_on_a_rebooted_host(name, verdict):
     evidence = good(compared_hosts=frozenset({name}))
     evidence = put(evidence, "after", f"hosts.{name}.kernel", seen("6.13"))
     assert first(nothing_else_changed(date.min), evidence)[0] == verdict
 
 
-def test_lost_reservation_of_another_client_for_the_same_address_is_not_the_guests():
+def test_guest_address_check_ignores_a_lost_dhcp_reservation_of_another_mac():
     other = reserved.DYNAMIC.model_copy(update={"mac": "52:54:00:00:00:99"})
     evidence = reserved.drill(reserved.server((), (other,)), reserved.server())
     assert first(addresses_stable(), evidence)[0] == "pass"
 
 
-def test_unreadable_holder_before_the_fault_makes_a_lost_virtual_address_unproven():
+def test_lost_virtual_ip_is_unproven_if_its_host_was_unreadable_before_the_fault():
     evidence = put(virtual.moved(after=()), "before", "guests.far.interfaces", lost())
     assert virtual.held(evidence).verdict == "unproven"
 

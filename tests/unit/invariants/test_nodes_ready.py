@@ -229,7 +229,7 @@ def test_failed_or_unproven_k3s_check_never_passes_after_evidence_is_removed(nam
         (with_server(verified=seen(False)), "k3s/servers/box/verified", "identity"),
     ],
 )
-def test_changed_k3s_value_is_reported_once_as_must_be_equal_or_may_still_settle(
+def test_changed_k3s_value_is_reported_once_and_classified_as_permanent_or_converging(
     after: K3sFacts, path: str, klass: str
 ) -> None:
     evidence = drill(after=after)

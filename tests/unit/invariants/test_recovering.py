@@ -108,7 +108,7 @@ def test_evidence_of_a_probe_that_did_not_recover_has_its_last_failure():
     assert judged(box(999)).evidence[-1] == Ending("not recovered, last failure 1m40s...budget 30s")
 
 
-def test_budget_of_a_subject_without_a_probe_is_unproven():
+def test_recovery_budget_of_an_unprobed_target_is_unproven():
     findings = Findings("a", "b")
     assert check_recovery_budget(findings, good(), "guest/lab", 30) == ()
     assert findings.judgement("").verdict == "unproven"
@@ -150,7 +150,7 @@ SITE = site(
         ("compose/shop", "dns/ns", False),
     ],
 )
-def test_subject_is_in_the_blast_radius_if_it_may_depend_on_what_the_fault_hits(
+def test_component_is_in_the_blast_radius_if_it_may_depend_on_the_fault_target(
     affected, subject, expected
 ):
     evidence = good(inventory=SITE, target=affected, blast_radius=())

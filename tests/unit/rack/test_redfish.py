@@ -115,7 +115,9 @@ def served(secrets: Path) -> Iterator[Served]:
     loop.close()
 
 
-def test_sushy_finds_the_machine_and_its_power(served: Served) -> None:
+def test_sushy_client_reads_the_system_and_power_state_from_the_redfish_stand_in(
+    served: Served,
+) -> None:
     system = served.client().get_system(SYSTEM)
     assert system.identity == "one"
     assert system.power_state == sushy.PowerState.ON
@@ -123,7 +125,7 @@ def test_sushy_finds_the_machine_and_its_power(served: Served) -> None:
     assert [member.identity for member in served.client().get_system_collection().get_members()]
 
 
-def test_sushy_finds_the_manager_of_the_machine(served: Served) -> None:
+def test_sushy_client_finds_the_redfish_manager_of_the_system(served: Served) -> None:
     managers = served.client().get_system(SYSTEM).managers
     assert [manager.identity for manager in managers] == ["BMC"]
     assert managers[0].manager_type == sushy.ManagerType.BMC
@@ -139,7 +141,7 @@ def test_sushy_finds_the_manager_of_the_machine(served: Served) -> None:
         ("On", sushy.ResetType.POWER_CYCLE, "cycle"),
     ],
 )
-def test_each_reset_presses_its_button(
+def test_each_redfish_reset_type_triggers_the_matching_power_action(
     served: Served, before: PowerState, kind: sushy.ResetType, pressed: str
 ) -> None:
     served.machine.state = before
@@ -150,7 +152,7 @@ def test_each_reset_presses_its_button(
 @pytest.mark.parametrize(
     ("state", "kind"), [("On", "On"), ("Off", "ForceOff"), ("Off", "GracefulShutdown")]
 )
-def test_a_command_against_the_power_state_is_refused(
+def test_redfish_reset_that_conflicts_with_the_power_state_is_rejected(
     served: Served, state: PowerState, kind: str
 ) -> None:
     served.machine.state = state
@@ -161,7 +163,7 @@ def test_a_command_against_the_power_state_is_refused(
     assert served.machine.pressed == []
 
 
-def test_sushy_sees_the_refusal_as_an_http_error(served: Served) -> None:
+def test_sushy_client_gets_an_http_error_for_a_rejected_reset(served: Served) -> None:
     with pytest.raises(exceptions.HTTPError) as refused:
         served.client().get_system(SYSTEM).reset_system(sushy.ResetType.ON)
     assert refused.value.status_code == 409
@@ -175,13 +177,15 @@ def test_sushy_sees_the_refusal_as_an_http_error(served: Served) -> None:
         (["On"], "MalformedJSON"),
     ],
 )
-def test_a_wrong_body_is_told_from_a_wrong_state(served: Served, body: object, key: str) -> None:
+def test_invalid_redfish_reset_body_gets_http_400_with_a_specific_error_code(
+    served: Served, body: object, key: str
+) -> None:
     answer = served.request("POST", RESET, json=body)
     assert answer.status_code == 400
     assert answer.json()["error"]["code"].endswith(key)
 
 
-def test_the_password_is_needed_beyond_the_service_root(served: Served) -> None:
+def test_redfish_requires_a_password_except_at_the_service_root(served: Served) -> None:
     root = requests.get(served.url + "/redfish/v1/", verify=str(served.ca), timeout=10)
     assert root.status_code == 200
     bare = requests.get(served.url + SYSTEM, verify=str(served.ca), timeout=10)
@@ -191,7 +195,7 @@ def test_the_password_is_needed_beyond_the_service_root(served: Served) -> None:
         served.client("wrong").get_system(SYSTEM)
 
 
-def test_a_command_without_password_does_nothing(served: Served) -> None:
+def test_unauthenticated_redfish_reset_has_no_effect(served: Served) -> None:
     bare = requests.post(
         served.url + RESET, json={"ResetType": "ForceOff"}, verify=str(served.ca), timeout=10
     )
@@ -208,7 +212,7 @@ def test_the_power_restore_policy_is_read_and_written(served: Served) -> None:
     assert served.machine.restore_policy == "LastState"
 
 
-def test_a_timed_power_on_is_held_by_the_controller(served: Served) -> None:
+def test_redfish_stand_in_schedules_a_delayed_power_on(served: Served) -> None:
     actions = served.client().get_system(SYSTEM).json["Actions"]["Oem"]
     target = actions["#Blackstart.TimedPowerOn"]["target"]
     for wrong in ({}, {"Seconds": "5"}, {"Seconds": 0}, {"Seconds": 4000}, {"Seconds": True}):
@@ -217,7 +221,7 @@ def test_a_timed_power_on_is_held_by_the_controller(served: Served) -> None:
     assert served.machine.pressed == ["off for 5"]
 
 
-def test_a_swallowed_command_is_answered_and_not_done_once(served: Served) -> None:
+def test_redfish_stand_in_can_acknowledge_and_ignore_exactly_one_command(served: Served) -> None:
     manager = served.client().get_manager("/redfish/v1/Managers/BMC")
     target = manager.json["Actions"]["Oem"]["#Blackstart.SwallowNextPowerCommand"]["target"]
     assert served.request("POST", target, json={}).status_code == 204
@@ -228,7 +232,9 @@ def test_a_swallowed_command_is_answered_and_not_done_once(served: Served) -> No
     assert served.machine.pressed == ["off"]
 
 
-def test_unknown_resources_and_methods_get_the_standards_error(served: Served) -> None:
+def test_unknown_redfish_resource_or_method_gets_the_standard_error_response(
+    served: Served,
+) -> None:
     assert served.request("GET", "/redfish/v1/Nothing").json()["error"]["code"] == (
         "Base.1.18.ResourceMissingAtURI"
     )

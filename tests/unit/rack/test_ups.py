@@ -68,7 +68,7 @@ def of(outage, who):
     return [(it.at_s, it.state) for it in outage.changes if it.who == who]
 
 
-async def test_a_clean_cycle(bench):
+async def test_simulated_ups_cuts_and_restores_power_after_a_clean_shutdown(bench):
     outage = bench.outage(LONG)
     await bench.shuts_down(outage)
     await bench.until(outage, 100)
@@ -83,7 +83,7 @@ async def test_a_clean_cycle(bench):
 
 
 @pytest.mark.parametrize(("cycles", "state"), [(True, "booting"), (False, "off")])
-async def test_only_a_good_ups_cuts_on_mains(bench, cycles, state):
+async def test_simulated_ups_cycles_its_output_on_mains_only_if_configured_to(bench, cycles, state):
     outage = bench.outage(EARLY, cycles_on_mains=cycles)
     await bench.shuts_down(outage)
     await bench.until(outage, 70)
@@ -91,7 +91,7 @@ async def test_only_a_good_ups_cuts_on_mains(bench, cycles, state):
     assert set(outage.states.values()) == {state}
 
 
-async def test_mains_within_the_off_delay_drop_the_order_of_a_bad_ups(bench):
+async def test_non_cycling_ups_cancels_its_shutdown_if_mains_returns_within_the_off_delay(bench):
     history = (mains_fail(), mains_return(after_s=45))
     outage = bench.outage(history, cycles_on_mains=False)
     await bench.shuts_down(outage)
@@ -101,7 +101,7 @@ async def test_mains_within_the_off_delay_drop_the_order_of_a_bad_ups(bench):
     assert (outage.is_over(), outage.lit) == (True, True)
 
 
-async def test_without_an_order_the_battery_runs_flat(bench):
+async def test_ups_battery_runs_flat_without_a_shutdown_command(bench):
     outage = bench.outage(LONG)
     await bench.shuts_down(outage, orders=False)
     await bench.until(outage, 320)
@@ -112,7 +112,9 @@ async def test_without_an_order_the_battery_runs_flat(bench):
     ("policy", "stops", "state"),
     [("LastState", True, "off"), ("LastState", False, "booting"), ("AlwaysOff", False, "off")],
 )
-async def test_the_firmware_decides(bench, policy, stops, state):
+async def test_power_restore_policy_decides_whether_a_machine_boots_after_the_outage(
+    bench, policy, stops, state
+):
     bench.machines["pve"].restore_policy = policy
     outage = bench.outage(LONG)
     if stops:
@@ -123,7 +125,7 @@ async def test_the_firmware_decides(bench, policy, stops, state):
     assert course.machines_cut_before_halt == (() if stops else ("nas", "pve"))
 
 
-async def test_a_second_failure_waits_for_a_second_shutdown(bench):
+async def test_mains_returns_from_a_second_outage_only_during_the_second_shutdown(bench):
     again = (mains_fail(after_s=30), mains_return(while_stopping="pve", after_s=3))
     outage = bench.outage((*LONG, *again))
     await bench.shuts_down(outage)
@@ -133,7 +135,7 @@ async def test_a_second_failure_waits_for_a_second_shutdown(bench):
     assert of(outage, "mains") == [(0, "off"), (55, "on"), (85, "off"), (103, "on")]
 
 
-async def test_earlier_lines_and_half_lines_are_no_orders(bench):
+async def test_simulated_ups_ignores_old_and_incomplete_shutdown_commands_on_the_console(bench):
     bench.says("nas", "cut")
     outage = bench.outage(LONG)
     bench.says("nas", "cut", end="")
@@ -154,7 +156,9 @@ async def reaches(condition):
 
 
 @pytest.mark.parametrize("asked", [True, False])
-async def test_what_stayed_off_is_switched_on_with_or_without_the_harness(bench, hurried, asked):
+async def test_simulated_ups_powers_on_machines_that_stayed_off_even_without_a_client(
+    bench, hurried, asked
+):
     rearmed = []
 
     async def rearm(name):
@@ -183,7 +187,7 @@ async def test_what_stayed_off_is_switched_on_with_or_without_the_harness(bench,
     )
 
 
-async def test_a_step_that_never_comes_ends_on_mains(bench, hurried):
+async def test_simulated_outage_returns_to_mains_if_an_awaited_step_never_happens(bench, hurried):
     async def rearm(name):
         raise MachineError(f"{name}: no answer")
 
@@ -195,7 +199,7 @@ async def test_a_step_that_never_comes_ends_on_mains(bench, hurried):
     assert device.nut_variables()["ups.status"] == "OL"
 
 
-async def test_the_cable_answers_as_a_server_of_nut(bench):
+async def test_simulated_ups_serves_its_status_over_the_nut_protocol(bench):
     cable = Cable(Ups(bench.machines, bench.consoles, None))
     reader, writer = await asyncio.open_connection(
         "127.0.0.1", await cable.start_listening("127.0.0.1", 0)

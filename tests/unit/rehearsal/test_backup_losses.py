@@ -183,7 +183,9 @@ def test_passing_restore_test_summary_lists_tolerated_differences_and_skipped_co
     assert compared(Rejected("no agent"), {}).summary.endswith("were not compared: no agent")
 
 
-def test_excused_loss_is_not_counted_as_back_and_is_listed_as_tolerated(compared) -> None:
+def test_tolerated_loss_in_a_restored_guest_is_listed_and_not_counted_as_recovered(
+    compared,
+) -> None:
     table = compared(app(age_s=60), app("")).table
     assert table.coverage.describe().startswith("0 of 1 unit")
     assert [(row.result, row.path) for row in table.rows] == [

@@ -21,7 +21,7 @@ def steps(result: dict[str, Any]) -> dict[str, str]:
     return {step["name"]: step["status"] for step in result["steps"]}
 
 
-def test_verdicts_become_allures_statuses(live: tuple[Path, Results]) -> None:
+def test_drill_verdicts_map_to_allure_statuses(live: tuple[Path, Results]) -> None:
     found = {node: result["status"] for node, result in live[1].items()}
     assert found == {
         "passed": "passed",
@@ -31,7 +31,9 @@ def test_verdicts_become_allures_statuses(live: tuple[Path, Results]) -> None:
     }
 
 
-def test_a_step_a_phase_with_its_notes_then_a_step_a_promise(live: tuple[Path, Results]) -> None:
+def test_allure_result_has_a_step_for_each_phase_and_then_for_each_invariant(
+    live: tuple[Path, Results],
+) -> None:
     result = live[1]["failed"]
     guard, judge, *promises = result["steps"]
     assert guard["name"] == "guard: reboot pve1?"
@@ -50,11 +52,13 @@ def test_a_step_a_phase_with_its_notes_then_a_step_a_promise(live: tuple[Path, R
     assert broken["statusDetails"]["message"].startswith("Failed: stopped: pve1 has ended")
 
 
-def test_unproven_promise_is_broken(live: tuple[Path, Results]) -> None:
+def test_unproven_invariant_has_the_allure_status_broken(live: tuple[Path, Results]) -> None:
     assert steps(live[1]["idle"])["fault-bit: 0 of 1 passed"] == "broken"
 
 
-def test_labels_and_parameters(live: tuple[Path, Results]) -> None:
+def test_allure_result_has_the_labels_and_parameters_of_the_drill(
+    live: tuple[Path, Results],
+) -> None:
     result = live[1]["passed"]
     labels = {label["name"]: label["value"] for label in result["labels"]}
     assert labels["epic"] == "blackstart"
@@ -66,7 +70,9 @@ def test_labels_and_parameters(live: tuple[Path, Results]) -> None:
     assert parameters["fault"]["excluded"] is True
 
 
-def test_files_are_attached_and_are_those_of_the_drill(live: tuple[Path, Results]) -> None:
+def test_allure_result_has_the_files_of_the_drill_as_attachments(
+    live: tuple[Path, Results],
+) -> None:
     results, found = live
     result = found["failed"]
     drills = results.parent / "drills"
@@ -91,6 +97,6 @@ def test_files_are_attached_and_are_those_of_the_drill(live: tuple[Path, Results
     assert "data:image/png;base64," in result["descriptionHtml"]
 
 
-def test_refused_drill_has_no_pictures(live: tuple[Path, Results]) -> None:
+def test_allure_result_of_a_refused_drill_has_no_charts(live: tuple[Path, Results]) -> None:
     names = [item["name"] for item in live[1]["refused"]["attachments"]]
     assert names == ["Summary", "Journal"]

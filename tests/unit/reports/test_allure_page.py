@@ -29,7 +29,9 @@ def adapted(tmp_path: Path, text: str, *, single_file: bool = True) -> str:
     return page.read_text()
 
 
-def test_the_data_come_first_and_the_tracker_is_gone(tmp_path: Path) -> None:
+def test_single_file_allure_page_defines_its_data_first_and_has_no_analytics_script(
+    tmp_path: Path,
+) -> None:
     text = adapted(tmp_path, WHOLE)
     assert text.index("window.allureReportData = {}") < text.index(PROGRAM)
     assert "googletagmanager" not in text
@@ -37,7 +39,7 @@ def test_the_data_come_first_and_the_tracker_is_gone(tmp_path: Path) -> None:
     assert DATA in text
 
 
-def test_a_folder_has_its_data_in_files(tmp_path: Path) -> None:
+def test_multi_file_allure_page_has_no_inline_data_and_no_analytics_script(tmp_path: Path) -> None:
     text = adapted(tmp_path, WHOLE.replace(DATA, ""), single_file=False)
     assert "allureReportData = {}" not in text, "the application would look for data in the page"
     assert "googletagmanager" not in text
@@ -56,6 +58,8 @@ def test_a_folder_has_its_data_in_files(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_another_page_is_refused_and_never_shown_empty(text: str, why: str, tmp_path: Path) -> None:
+def test_unrecognised_allure_page_raises_instead_of_giving_an_empty_report(
+    text: str, why: str, tmp_path: Path
+) -> None:
     with pytest.raises(NoReport, match=why):
         adapted(tmp_path, text)

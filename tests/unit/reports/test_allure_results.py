@@ -47,13 +47,13 @@ def made_up(tmp_path: Path, story: Story, *, files: bool = True) -> dict[str, An
     ids=["passed", "failed", "idle", "refused", "crashed"],
 )
 @pytest.mark.usefixtures("without_pictures")
-def test_status_follows_the_verdict(tmp_path: Path, story: Story, status: str) -> None:
+def test_allure_status_matches_the_drill_verdict(tmp_path: Path, story: Story, status: str) -> None:
     result = made_up(tmp_path, story)
     assert result["status"] == status
     assert ("statusDetails" in result) is (status != "passed")
 
 
-def test_drill_that_died_shows_what_was_done_until_then(tmp_path: Path) -> None:
+def test_allure_result_of_a_crashed_drill_shows_the_steps_before_the_crash(tmp_path: Path) -> None:
     result = made_up(tmp_path, told.CRASHED)
     phases = {step["name"]: step["status"] for step in result["steps"]}
     assert phases == {
@@ -74,7 +74,7 @@ def test_drill_that_died_shows_what_was_done_until_then(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("without_pictures")
-def test_made_up_and_live_result_of_a_drill_have_the_same_identity(
+def test_rebuilt_and_live_allure_results_of_a_drill_have_the_same_ids(
     tmp_path: Path, live_results: Path
 ) -> None:
     live = live_session.by_node(live_results)["passed"]
@@ -88,14 +88,14 @@ def test_made_up_and_live_result_of_a_drill_have_the_same_identity(
     assert counted[0] == counted[1]
 
 
-def test_attachments_exist_in_the_results(tmp_path: Path) -> None:
+def test_allure_attachments_exist_in_the_results_directory(tmp_path: Path) -> None:
     result = made_up(tmp_path, told.FAILED)
     sources = [tmp_path / "results" / item["source"] for item in result["attachments"]]
     assert len(sources) == 7
     assert all(source.stat().st_size > 0 for source in sources)
 
 
-def test_environment_says_what_is_real_and_what_a_stand_in(tmp_path: Path) -> None:
+def test_allure_environment_lists_each_component_as_real_or_a_stand_in(tmp_path: Path) -> None:
     summary = summarise(make(tmp_path, told.PASSED))
     found = environment([summary, summary], {"Python": "3.11.7"})
     assert found["Proxmox VE API"] == "stand-in"
@@ -105,14 +105,18 @@ def test_environment_says_what_is_real_and_what_a_stand_in(tmp_path: Path) -> No
     assert list(found)[-1] == "Python"
 
 
-def test_part_that_was_real_here_and_a_stand_in_there_is_both(tmp_path: Path) -> None:
+def test_allure_environment_lists_a_component_as_real_and_stand_in_if_drills_differ(
+    tmp_path: Path,
+) -> None:
     one = summarise(make(tmp_path, told.PASSED))
     parts = one.parts.model_copy(update={"real": ("k3s API",), "stand_in": ()})
     found = environment([one, one.model_copy(update={"parts": parts})], {})
     assert found["k3s API"] == "stand-in, real"
 
 
-def test_long_words_for_a_part_are_cut_in_the_block_and_whole_on_the_page(tmp_path: Path) -> None:
+def test_component_description_is_short_in_the_allure_environment_and_full_on_the_page(
+    tmp_path: Path,
+) -> None:
     directory = make(tmp_path, told.PASSED)
     one = summarise(directory)
     words = "MAAS API on maas (its DHCP is <real>)"
@@ -122,7 +126,7 @@ def test_long_words_for_a_part_are_cut_in_the_block_and_whole_on_the_page(tmp_pa
     assert "MAAS API on maas (its DHCP is &lt;real&gt;)" in html_description(summary, directory)
 
 
-def test_metadata_files(tmp_path: Path) -> None:
+def test_allure_environment_categories_and_executor_files_are_written(tmp_path: Path) -> None:
     summary = summarise(make(tmp_path / "drills", told.PASSED))
     write_metadata(tmp_path, [summary], {"a:b=c d": "x"})
     lines = (tmp_path / "environment.properties").read_text().splitlines()
@@ -140,7 +144,7 @@ def test_metadata_files(tmp_path: Path) -> None:
         ("blackstart.drill.DrillUnproven: UNPROVEN fault-bit [pve1]", "Unproven"),
     ],
 )
-def test_broken_is_told_from_refused_by_the_first_rule_that_matches(
+def test_first_matching_allure_category_distinguishes_refused_from_broken_drills(
     message: str, category: str
 ) -> None:
     rules = [rule for rule in CATEGORIES if "broken" in rule["matchedStatuses"]]
@@ -150,6 +154,6 @@ def test_broken_is_told_from_refused_by_the_first_rule_that_matches(
     assert matching[0].startswith(category)
 
 
-def test_categories_are_regular_expressions_of_javascript_too() -> None:
+def test_allure_category_patterns_are_valid_javascript_regular_expressions() -> None:
     # Allure 3 ends with exit code 0 and writes no report when one is not.
     assert not [rule for rule in CATEGORIES if "(?s)" in rule.get("messageRegex", "")]

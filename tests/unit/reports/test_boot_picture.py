@@ -41,7 +41,7 @@ def texts(figure: Figure) -> list[str]:
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_no_two_boxes_are_on_top_of_each_other_and_all_are_in_the_picture(name: str) -> None:
+def test_boot_graph_boxes_do_not_overlap_and_fit_in_the_image(name: str) -> None:
     found = layout(told(SITES[name]))
     for one, other in combinations(found.boxes.values(), 2):
         apart = abs(one.middle - other.middle) >= BOX or one.column != other.column
@@ -52,7 +52,7 @@ def test_no_two_boxes_are_on_top_of_each_other_and_all_are_in_the_picture(name: 
 
 
 @pytest.mark.parametrize("name", SITES)
-def test_every_box_is_reached_from_power(name: str) -> None:
+def test_every_box_in_the_boot_graph_is_reachable_from_power_on(name: str) -> None:
     outlook_of = told(SITES[name])
     found = layout(outlook_of)
     places = {(round(box.left, 3), round(box.middle, 3)) for box in found.boxes.values()}
@@ -69,7 +69,7 @@ def test_every_box_is_reached_from_power(name: str) -> None:
     assert places - ends <= roots
 
 
-def test_a_cycle_is_closed_by_thick_lines_with_its_two_lines_of_evidence_beside_it() -> None:
+def test_boot_cycle_is_drawn_in_thick_lines_with_its_evidence() -> None:
     figure = drawn(SITES["3"])
     said = texts(figure)
     assert "✗ /mnt/nas/vms on pve1 waits for itself" in said
@@ -84,7 +84,7 @@ def test_a_cycle_is_closed_by_thick_lines_with_its_two_lines_of_evidence_beside_
     assert all(x.get_linewidth() < 1 for x in arrows if x not in thick)
 
 
-def test_what_never_starts_is_hatched_and_marked() -> None:
+def test_component_that_never_starts_is_hatched_and_labelled_in_the_boot_graph() -> None:
     figure = drawn(SITES["3"])
     boxes = [x for x in figure.axes[0].patches if isinstance(x, FancyBboxPatch) and x.get_hatch()]
     assert boxes
@@ -93,11 +93,11 @@ def test_what_never_starts_is_hatched_and_marked() -> None:
     assert not any(text.startswith("✗") for text in texts(healthy))
 
 
-def test_what_was_not_seen_has_a_question_mark() -> None:
+def test_unobserved_component_has_a_question_mark_in_the_boot_graph() -> None:
     assert "? starts guests" in texts(drawn(SITES["unseen"]))
 
 
-def test_the_same_site_gives_the_same_bytes(tmp_path: Path) -> None:
+def test_boot_graph_image_is_reproducible_byte_for_byte(tmp_path: Path) -> None:
     for name in ("one.svg", "other.svg"):
         draw(told(SITES["10"]), tmp_path / name)
     assert (tmp_path / "one.svg").read_bytes() == (tmp_path / "other.svg").read_bytes()

@@ -52,7 +52,7 @@ def no_node(**_: object) -> None:
 
 @pytest.mark.parametrize("address", ["disk", "server"], indirect=True)
 @pytest.mark.parametrize("size", [SCREEN, PHONE], ids=["screen", "phone"])
-def test_the_first_screen_has_verdict_recovery_and_timeline(
+def test_html_report_shows_verdict_recovery_time_and_timeline_without_scrolling(
     browser: Browser,
     address: str,
     size: tuple[int, int],
@@ -82,7 +82,7 @@ NAMES_IN_ALLURE = """
 
 @pytest.mark.parametrize("single_file", [True, False], ids=["one-file", "folder"])
 @pytest.mark.usefixtures("allure")
-def test_allures_page_is_a_click_away_and_opens(
+def test_link_from_the_overview_opens_the_allure_report(
     browser: Browser, single_file: bool, tmp_path: Path
 ) -> None:
     make(tmp_path / "drills", told.PASSED)
@@ -106,7 +106,7 @@ def test_allures_page_is_a_click_away_and_opens(
     assert [name for name, cut_off in names.items() if cut_off] == []
 
 
-def test_the_other_pages_open_from_disk(
+def test_other_report_pages_open_in_a_browser_without_a_web_server(
     browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -125,7 +125,9 @@ def test_the_other_pages_open_from_disk(
     assert browser.driver.execute_script("return document.documentElement.scrollWidth") == PHONE[0]
 
 
-def test_the_boot_graph_opens_from_disk(browser: Browser, tmp_path: Path) -> None:
+def test_boot_graph_opens_in_a_browser_without_a_web_server(
+    browser: Browser, tmp_path: Path
+) -> None:
     site = sites.inputs(3)
     draw(analyse_boot_graph(sites.graph(site), site.inventory), tmp_path / "boot.svg")
     browser.open((tmp_path / "boot.svg").as_uri())
@@ -137,7 +139,7 @@ def test_the_boot_graph_opens_from_disk(browser: Browser, tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("size", [SCREEN, PHONE])
-def test_the_power_forecast_fits_and_its_labels_stay_apart(
+def test_power_forecast_chart_fits_the_page_and_its_labels_do_not_overlap(
     browser: Browser, tmp_path: Path, size: tuple[int, int]
 ) -> None:
     home = power_sites.Home(stops_s={"pve1": 233}, cycles_on_mains=False)

@@ -32,7 +32,7 @@ def drill(drills: Path, number: int, fault: str = "reboot", **held: Any) -> Path
     return directory
 
 
-def test_seconds_since_power_was_back(tmp_path: Path) -> None:
+def test_past_recovery_times_are_measured_from_the_return_of_power(tmp_path: Path) -> None:
     drill(tmp_path, 1, "cold-start", withheld_s=30.0, later_s={"guest/docker1": 20.0})
     (found,) = boot_recovery_history("rack", tmp_path)
     assert found.drill == "20260101-010000-test_node_reboot-pve1"
@@ -42,14 +42,14 @@ def test_seconds_since_power_was_back(tmp_path: Path) -> None:
     assert "guest/dns2" not in found.back_s, "what stayed up came back from nowhere"
 
 
-def test_cold_starts_tell_most_and_the_newest_first(tmp_path: Path) -> None:
+def test_recovery_history_lists_cold_starts_first_and_then_newest_first(tmp_path: Path) -> None:
     for number, fault in enumerate(["cold-start", "reboot", "power-cut", "cold-start"]):
         drill(tmp_path, number, fault, withheld_s=0.0)
     order = [item.drill.split("-")[1] for item in boot_recovery_history("rack", tmp_path)]
     assert order == ["030000", "000000", "020000", "010000"]
 
 
-def test_what_cannot_be_read_or_is_another_sites_tells_nothing(tmp_path: Path) -> None:
+def test_recovery_history_ignores_unreadable_drills_and_other_sites(tmp_path: Path) -> None:
     assert boot_recovery_history("rack", tmp_path / "nowhere") == ()
     drill(tmp_path, 1)  # nobody knows for how long it was held
     drill(tmp_path, 2, "guest-stop", withheld_s=0.0)
@@ -82,7 +82,7 @@ def test_a_past_drill_has_its_measurements_configuration_and_forecast(tmp_path: 
     assert (past.placed, past.settings) == ({"maas": "pve1"}, {"maas": {"startup": "order=1,up=5"}})
 
 
-def test_a_forecast_rests_on_real_and_readable_drills_only(tmp_path: Path) -> None:
+def test_forecast_uses_only_real_and_readable_drills(tmp_path: Path) -> None:
     first = drill(tmp_path, 1, withheld_s=0.0, steps={STEP: {"of": "another version"}})
     (first / "facts-before.json").write_text("[")
     change(drill(tmp_path, 2, withheld_s=0.0), simulated=True)
@@ -94,7 +94,7 @@ def test_a_forecast_rests_on_real_and_readable_drills_only(tmp_path: Path) -> No
     assert past_drills("elsewhere", tmp_path) == ()
 
 
-def test_the_time_of_a_copy_is_read_from_its_judgement(tmp_path: Path) -> None:
+def test_boot_time_of_a_restored_guest_is_read_from_its_recorded_result(tmp_path: Path) -> None:
     took = "restored, booted and serving after at most 2m05s"
     judged = Judgement(
         name="copies-well", target="maas", verdict=Verdict.PASS, reason="well", evidence=(took,)

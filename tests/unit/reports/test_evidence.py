@@ -80,7 +80,9 @@ def key(folder: Path) -> Path:
     return folder / "key"
 
 
-def test_a_pack_has_the_place_of_its_drill(whole: dict[str, bytes]) -> None:
+def test_evidence_pack_has_the_drill_files_and_its_position_in_the_drill_history(
+    whole: dict[str, bytes],
+) -> None:
     manifest = verify_pack(whole)
     assert [(place.number, place.verdict) for place in manifest.chain] == [
         (1, "pass"),
@@ -93,7 +95,7 @@ def test_a_pack_has_the_place_of_its_drill(whole: dict[str, bytes]) -> None:
     assert {"drill/journal.jsonl", "drill/samples.json", "drill/summary.json"} <= set(whole)
 
 
-def test_a_pack_has_the_findings_of_the_site_with_owner_and_date(
+def test_evidence_pack_lists_the_findings_of_the_site_with_owner_and_date(
     folder: Path, whole: object
 ) -> None:
     """Those that are open, and those that this very drill has closed."""
@@ -110,7 +112,7 @@ def test_a_pack_has_the_findings_of_the_site_with_owner_and_date(
     assert json.loads(packed(made[3], (mended,))[FINDINGS]) == []
 
 
-def test_a_whole_pack_is_good_and_a_longer_or_shorter_one_is_not(
+def test_intact_evidence_pack_verifies_but_a_truncated_or_extended_one_does_not(
     whole: dict[str, bytes], tmp_path: Path
 ) -> None:
     content = as_zip(whole)
@@ -148,27 +150,31 @@ def renumbered(chain: list[dict[str, object]]) -> None:
         (lambda chain: chain[2].update(head="0" * 64, then="0" * 64), "does not follow"),
     ],
 )
-def test_a_drill_that_was_dropped_swapped_or_renumbered_is_found(
+def test_evidence_verification_detects_a_dropped_swapped_or_renumbered_drill(
     whole: dict[str, bytes], edit: Callable[[list[dict[str, object]]], object], said: str
 ) -> None:
     with pytest.raises(Unproven, match=said):
         verify_pack(edited(whole, edit))
 
 
-def test_a_pack_that_names_another_site_than_its_journal_is_found(whole: dict[str, bytes]) -> None:
+def test_evidence_verification_detects_a_site_name_that_differs_from_the_journal(
+    whole: dict[str, bytes],
+) -> None:
     manifest = {**json.loads(whole[MANIFEST]), "site": "home"}
     with pytest.raises(Unproven, match="does not match the pack's journal"):
         verify_pack({**whole, MANIFEST: json.dumps(manifest).encode()})
 
 
-def test_a_failed_drill_that_was_deleted_leaves_a_gap(tmp_path: Path) -> None:
+def test_deleted_failed_drill_leaves_a_gap_in_the_evidence_chain(tmp_path: Path) -> None:
     made = drills(tmp_path)
     shutil.rmtree(made[1])
     with pytest.raises(Unproven, match="drill 2 of rack is missing"):
         verify_pack(packed(made[3]))
 
 
-def test_a_summary_that_says_more_than_its_journal_is_found(whole: dict[str, bytes]) -> None:
+def test_evidence_verification_detects_a_summary_that_its_journal_does_not_support(
+    whole: dict[str, bytes],
+) -> None:
     better = whole["drill/summary.json"].replace(b"rack", b"home")
     manifest = json.loads(whole[MANIFEST])
     files = {**whole, "drill/summary.json": better}
@@ -183,7 +189,9 @@ def with_summary(whole: dict[str, bytes], summary: object) -> dict[str, bytes]:
     return {**whole, "drill/summary.json": content, MANIFEST: json.dumps(manifest).encode()}
 
 
-def test_a_summary_in_the_wording_of_another_version_verifies(whole: dict[str, bytes]) -> None:
+def test_evidence_summary_with_the_wording_of_another_version_still_verifies(
+    whole: dict[str, bytes],
+) -> None:
     summary = json.loads(whole["drill/summary.json"])
     summary["reason"], summary["guests"][0]["note"] = "all 26 judgements hold", "back in budget"
     assert verify_pack(with_summary(whole, summary)).site == "rack"
@@ -200,7 +208,9 @@ def test_a_summary_in_the_wording_of_another_version_verifies(whole: dict[str, b
         dict.clear,
     ],
 )
-def test_a_summary_with_other_results_does_not_verify(whole: dict[str, bytes], change) -> None:
+def test_evidence_summary_with_altered_results_does_not_verify(
+    whole: dict[str, bytes], change
+) -> None:
     summary = json.loads(whole["drill/summary.json"])
     change(summary)
     with pytest.raises(Unproven, match="does not match the pack's journal"):
@@ -208,7 +218,9 @@ def test_a_summary_with_other_results_does_not_verify(whole: dict[str, bytes], c
 
 
 @pytest.mark.parametrize("name", ["drill/../../outside", "/outside", "drill", "nul\0"])
-def test_a_pack_of_a_stranger_writes_nothing_elsewhere(whole: dict[str, bytes], name: str) -> None:
+def test_untrusted_evidence_pack_cannot_write_outside_its_directory(
+    whole: dict[str, bytes], name: str
+) -> None:
     manifest = json.loads(whole[MANIFEST])
     manifest["files"][name] = hashlib.sha256(b"x").hexdigest()
     if name == "drill":  # the name of the directory itself
@@ -219,14 +231,14 @@ def test_a_pack_of_a_stranger_writes_nothing_elsewhere(whole: dict[str, bytes], 
         verify_pack({**files, MANIFEST: json.dumps(manifest).encode()})
 
 
-def test_a_pack_that_unpacks_to_more_than_it_is(tmp_path: Path) -> None:
+def test_compressed_evidence_pack_is_rejected_as_a_possible_zip_bomb(tmp_path: Path) -> None:
     with zipfile.ZipFile(tmp_path / "bomb.zip", "w", zipfile.ZIP_DEFLATED) as bomb:
         bomb.writestr("manifest.json", "0" * 10**6)
     with pytest.raises(Unproven, match="it is compressed"):
         unzip(tmp_path / "bomb.zip")
 
 
-def test_a_rewritten_manifest_is_found_by_its_signature(
+def test_signature_check_detects_a_rewritten_evidence_manifest(
     whole: dict[str, bytes], key: Path, folder: Path
 ) -> None:
     signature = sign(whole[MANIFEST], key)
@@ -242,7 +254,7 @@ def test_a_rewritten_manifest_is_found_by_its_signature(
         sign(whole[MANIFEST], folder / "signers")
 
 
-def test_texts_of_the_site_stay_texts(folder: Path) -> None:
+def test_evidence_page_escapes_text_from_the_site(folder: Path) -> None:
     failed = packed(sorted((folder / "drills").iterdir())[1])
     text = failed[PAGE].decode()
     assert "<script>" not in text
@@ -252,7 +264,7 @@ def test_texts_of_the_site_stay_texts(folder: Path) -> None:
     ElementTree.fromstring(re.sub(r"<(meta|img|wbr)([^>]*)>", r"<\1\2/>", text.split("\n", 1)[1]))
 
 
-def test_the_command_packs_and_checks(
+def test_evidence_command_creates_and_verifies_a_pack(
     key: Path, folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -296,7 +308,7 @@ def test_the_command_packs_and_checks(
         ('valid-after="20260105"', "utf-8", "nobody"),
     ],
 )
-def test_a_key_is_checked_as_of_the_day_of_the_pack(
+def test_signing_key_validity_is_checked_at_the_date_of_the_evidence_pack(
     *, whole: dict[str, bytes], key: Path, tmp_path: Path, option: str, encoding: str, outcome: str
 ) -> None:
     file, signers = tmp_path / "pack.zip", tmp_path / "signers"

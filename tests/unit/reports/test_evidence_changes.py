@@ -41,7 +41,9 @@ def is_found(act: Callable[[], object]) -> bool:
     return False
 
 
-def test_every_changed_byte_is_found(whole: dict[str, bytes], tmp_path: Path) -> None:
+def test_evidence_verification_detects_any_changed_byte(
+    whole: dict[str, bytes], tmp_path: Path
+) -> None:
     """Also in the container itself: its dates, names and lengths."""
     content, file, chosen = as_zip(whole), tmp_path / "pack.zip", random.Random(1)
     file.write_bytes(content)
@@ -83,7 +85,9 @@ def backdated(chain: Chain, chosen: random.Random) -> None:
 
 
 @pytest.mark.parametrize("edit", [dropped, swapped, renumbered, backdated])
-def test_every_changed_place_of_a_drill_is_found(whole: dict[str, bytes], edit: Edit) -> None:
+def test_evidence_verification_detects_any_change_to_the_drill_chain(
+    whole: dict[str, bytes], edit: Edit
+) -> None:
     """Though the rest of the manifest was made to agree with it."""
     chosen = random.Random(2)
     for turn in range(EDITS):

@@ -50,19 +50,23 @@ def told(directory: Path, leases: Path, *to: dict[str, object]) -> None:
     )
 
 
-def test_a_pack_of_format_1_is_read() -> None:
+def test_evidence_pack_in_format_1_can_still_be_read() -> None:
     manifest = verify_pack(unzip(FORMAT_1))
     assert (manifest.format, manifest.missed) == (1, ())
     assert [place.verdict for place in manifest.chain] == ["pass", "fail"]
 
 
-def test_a_drill_of_an_earlier_version_says_that_nothing_is_on_record(tmp_path: Path) -> None:
+def test_evidence_for_an_old_drill_says_that_notifications_and_backups_were_not_recorded(
+    tmp_path: Path,
+) -> None:
     files = packed(make(tmp_path, REFUSED))
     assert cells(files, "Notifications")[1] == "no notification was recorded"
     assert cells(files, "Backups known before the drill")[1] == "not recorded"
 
 
-def test_who_was_told_is_in_the_journal_and_changes_no_result(tmp_path: Path) -> None:
+def test_notifications_are_recorded_in_the_journal_without_changing_the_drill_result(
+    tmp_path: Path,
+) -> None:
     directory = make(tmp_path / "drills", REFUSED)
     write_summary(directory)
     before = summarise(directory)
@@ -74,7 +78,9 @@ def test_who_was_told_is_in_the_journal_and_changes_no_result(tmp_path: Path) ->
     assert found[7] == "NO: not delivered"
 
 
-def test_a_killed_drill_is_written_to_only_while_nobody_recovers_it(tmp_path: Path) -> None:
+def test_notification_is_not_appended_to_a_killed_drills_journal_during_its_recovery(
+    tmp_path: Path,
+) -> None:
     directory = make(tmp_path / "drills", Story(stops_after="fault.injected"))
     before = summarise(directory)
     with (
@@ -91,7 +97,7 @@ def backups_of(site: Site) -> dict[str, tuple[str, float | None, str]]:
     return {item.of: (item.name, item.age_s, item.note) for item in known_backups(site)}
 
 
-def test_the_newest_backup_that_can_be_restored_is_known_with_its_age() -> None:
+def test_evidence_lists_the_newest_restorable_backup_with_its_age() -> None:
     world = World(small_site())
     found = backups_of(site_of(world))
     assert found["/etc/pve"] == ("a2:/srv/backups/etc-pve/etc-pve.tar", 86400.0, "")
@@ -99,7 +105,9 @@ def test_the_newest_backup_that_can_be_restored_is_known_with_its_age() -> None:
     assert found["box"][1:] == (86400.0, "")
 
 
-def test_what_no_store_shows_is_not_said_to_be_missing(tmp_path: Path) -> None:
+def test_evidence_does_not_call_a_backup_missing_when_no_storage_could_be_listed(
+    tmp_path: Path,
+) -> None:
     world = World(small_site())
     now, vmid = world.clock.wall(), world.inventory.guests["box"].vmid
     old, bad = (
@@ -126,7 +134,7 @@ def test_what_no_store_shows_is_not_said_to_be_missing(tmp_path: Path) -> None:
     assert cell[at + 1 : at + 4] == ["old", "9.0 days, TOO OLD", "at most 8.0 days"]
 
 
-def test_runs_that_never_began_are_in_the_pack(tmp_path: Path) -> None:
+def test_evidence_pack_lists_scheduled_runs_that_never_started(tmp_path: Path) -> None:
     directory = make(tmp_path / "drills", REFUSED)
     seen = datetime(2026, 1, 3, 3, 20, tzinfo=UTC)
     note_missed(directory.parent, "rack", Missed(schedule="weekly", seen=seen, why="it was off"))

@@ -70,7 +70,7 @@ def drills(folder: Path, *stories: Story) -> Path:
     return folder
 
 
-def test_only_a_later_run_that_shows_it_green_closes_it() -> None:
+def test_finding_is_closed_only_by_a_later_run_in_which_its_check_passes() -> None:
     unseen = said(PASS, not_applicable="on loan", evidence=("inventory: not_applicable",))
     (known,) = apply_runs((), [verified(1, said(FAIL))])
     for later in (said(UNPROVEN), unseen, None):
@@ -80,7 +80,7 @@ def test_only_a_later_run_that_shows_it_green_closes_it() -> None:
     assert (mended.closed, mended.closed_by) == (BEGAN + timedelta(days=3), "verify")
 
 
-def test_another_wording_is_the_same_finding_and_keeps_its_owner() -> None:
+def test_reworded_finding_keeps_its_identity_and_its_owner() -> None:
     (known,) = apply_runs((), [verified(1, said(FAIL))])
     owned = known.model_copy(update={"owner": "anna", "due": TODAY})
     (again,) = apply_runs([owned], [verified(2, said(FAIL, "web has no onboot"))])
@@ -90,13 +90,13 @@ def test_another_wording_is_the_same_finding_and_keeps_its_owner() -> None:
     assert [(it.owner, it.due, it.closed) for it in back] == [("anna", None, None)]
 
 
-def test_what_is_told_only_when_wrong_is_closed_by_silence() -> None:
+def test_finding_of_a_failure_only_check_closes_when_it_is_no_longer_reported() -> None:
     gone = said(FAIL).model_copy(update={"check": "acceptance_has_not_expired"})
     both = apply_runs((), [verified(1, gone, said(FAIL))])
     assert [item.claim for item in apply_runs(both, [verified(2)]) if item.closed] == [gone.check]
 
 
-def test_a_drill_opens_and_only_one_of_the_same_scenario_closes(tmp_path: Path) -> None:
+def test_drill_finding_is_closed_only_by_a_drill_of_the_same_scenario(tmp_path: Path) -> None:
     made = drills(
         tmp_path / "drills",
         Story(extra=(judged(FAIL),)),
@@ -113,7 +113,7 @@ def test_a_drill_opens_and_only_one_of_the_same_scenario_closes(tmp_path: Path) 
     assert load_current_findings(made, "home").findings == ()
 
 
-def test_a_drill_that_is_gone_takes_no_finding_with_it(tmp_path: Path) -> None:
+def test_deleting_a_drill_does_not_remove_its_findings(tmp_path: Path) -> None:
     made = drills(tmp_path / "drills", Story(extra=(judged(FAIL),)))
     file = findings_file(made, "rack")
     update_under_lock(file, lambda book: with_new_runs(book, made))
@@ -121,13 +121,13 @@ def test_a_drill_that_is_gone_takes_no_finding_with_it(tmp_path: Path) -> None:
     assert len(load_current_findings(made, "rack").open_findings) == 1
 
 
-def test_a_killed_drill_is_read_again_once_it_is_over(tmp_path: Path) -> None:
+def test_unfinished_drill_is_not_marked_as_processed_in_the_findings_file(tmp_path: Path) -> None:
     make(tmp_path / "drills", Story(stops_after="fault.injected"))
     book = load_current_findings(tmp_path / "drills", "rack")
     assert (book.drills, book.findings) == ((), ())
 
 
-def test_two_writers_lose_nothing(tmp_path: Path) -> None:
+def test_concurrent_writers_of_the_findings_file_lose_no_update(tmp_path: Path) -> None:
     file = tmp_path / "findings/rack.json"
 
     def write(owner: str) -> None:
@@ -147,7 +147,7 @@ def test_two_writers_lose_nothing(tmp_path: Path) -> None:
     assert len(read(file).findings) == 20
 
 
-def test_a_book_is_written_whole_or_not_at_all(
+def test_findings_file_is_written_atomically(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "findings/rack.json"
@@ -167,13 +167,13 @@ def test_a_book_is_written_whole_or_not_at_all(
 @pytest.mark.parametrize(
     ("text", "said"), [("{", "damaged"), ("[]", "damaged"), ('{"format": 99}', "newer version")]
 )
-def test_a_book_that_cannot_be_read_is_told(tmp_path: Path, text: str, said: str) -> None:
+def test_unreadable_findings_file_is_reported(tmp_path: Path, text: str, said: str) -> None:
     (tmp_path / "rack.json").write_text(text)
     with pytest.raises(UsageError, match=said):
         read(tmp_path / "rack.json")
 
 
-def test_what_the_owner_accepts_is_not_overdue(rack: Inventory) -> None:
+def test_accepted_finding_is_not_overdue(rack: Inventory) -> None:
     (known,) = apply_runs((), [verified(1, said(FAIL))])
     late = known.model_copy(update={"due": TODAY - timedelta(days=1)})
     entry = Acceptance(check="guest_starts", target="web", reason="on loan", until=TODAY)
@@ -208,7 +208,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[
     return call
 
 
-def test_the_command_assigns_and_tells_what_is_overdue(
+def test_findings_command_assigns_an_owner_and_reports_overdue_findings(
     run: Callable[..., tuple[int, str]],
 ) -> None:
     code, text = run("list")
@@ -239,7 +239,9 @@ def test_the_command_assigns_and_tells_what_is_overdue(
     assert (code, text.count("closed 2026-01-01 by 20260101-0")) == (0, 2)
 
 
-def test_a_wrong_id_or_owner_is_refused(run: Callable[..., tuple[int, str]]) -> None:
+def test_findings_command_rejects_an_invalid_id_or_owner(
+    run: Callable[..., tuple[int, str]],
+) -> None:
     assert run("assign", "anna", "zz") == (
         2,
         "no open finding has the id 'zz'; see: blackstart findings list",

@@ -13,7 +13,7 @@ def finding(check, verdict, **more):
     return Finding(check=check, target="nas", verdict=verdict, claim=check, **kind, **more)
 
 
-def test_each_check_has_its_worst_result_with_evidence_and_screenshot(tmp_path):
+def test_allure_report_shows_the_worst_result_of_each_check_with_evidence_and_screenshot(tmp_path):
     image = tmp_path / "nas.png"
     image.write_bytes(b"\x89PNG")
     findings = [

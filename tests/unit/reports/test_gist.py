@@ -10,7 +10,7 @@ from tests.unit.reports.drill_directory import Story, make
 
 
 @pytest.mark.parametrize("verdict", [Verdict.PASS, Verdict.FAIL])
-def test_everything_recovered_only_if_every_host_came_back(tmp_path, verdict):
+def test_summary_says_everything_recovered_only_if_every_host_came_back(tmp_path, verdict):
     judgement = Judgement(name="came-back", target="pve1", verdict=verdict, reason="compared")
     directory = make(tmp_path, Story(extra=(judgement,)))
     recovery = key_points_of(read_directory(directory), summarise(directory)).recovery

@@ -24,7 +24,7 @@ def impact(fault: str, target: str, radius: str) -> Note:
     return Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data)
 
 
-def test_a_phase_is_a_line_and_progress_one_now_and_then() -> None:
+def test_drill_prints_one_line_for_each_phase_and_throttles_progress_lines() -> None:
     clock, said = Clock(), []
     shown = Headlines(clock, said.append)
     shown.phase_begin("guard", "reboot a1")
@@ -63,7 +63,9 @@ def test_a_phase_is_a_line_and_progress_one_now_and_then() -> None:
         ("my-own a1", "affects: a1"),
     ],
 )
-def test_only_a_machine_that_is_stopped_goes_down(fault: str, line: str) -> None:
+def test_drill_announces_will_go_down_only_for_a_machine_that_the_fault_stops(
+    fault: str, line: str
+) -> None:
     said: list[str] = []
     shown = Headlines(Clock(), said.append)
     shown.phase_begin("guard", f"{fault}, reboot a2")
@@ -72,7 +74,7 @@ def test_only_a_machine_that_is_stopped_goes_down(fault: str, line: str) -> None
     assert [it.partition("s  ")[2] for it in said[1:]] == [line, "will go down: a2"]
 
 
-def test_what_breaks_nothing_is_not_called_broken() -> None:
+def test_rehearsal_progress_does_not_say_that_a_fault_is_injected() -> None:
     said: list[str] = []
     shown = Headlines(Clock(), said.append)
     shown.phase_begin("guard", "rehearsal pve1")
@@ -90,7 +92,7 @@ def test_what_breaks_nothing_is_not_called_broken() -> None:
 
 
 @pytest.mark.parametrize(("story", "word"), [(told.PASSED, "PASS"), (told.FAILED, "FAIL")])
-def test_the_end_says_the_decision_and_what_is_wrong(
+def test_final_drill_output_has_the_verdict_and_the_failures(
     tmp_path: Path, story: Story, word: str
 ) -> None:
     directory = make(tmp_path, story)
@@ -101,7 +103,7 @@ def test_the_end_says_the_decision_and_what_is_wrong(
     assert len(said) < 12
 
 
-def test_an_unreadable_journal_is_said(tmp_path: Path) -> None:
+def test_final_drill_output_reports_an_unreadable_journal(tmp_path: Path) -> None:
     said: list[str] = []
     Headlines(Clock(), said.append).drill_end(tmp_path)
     assert said[0].startswith("error     the result of the drill cannot be shown: ")

@@ -49,7 +49,9 @@ def read(rack: Inventory, folder: Path) -> History:
     return history(rack, folder, TODAY)
 
 
-def test_a_recovery_beyond_the_usual_spread_is_slower(rack: Inventory, tmp_path: Path) -> None:
+def test_history_flags_a_recovery_that_is_slower_than_the_usual_range(
+    rack: Inventory, tmp_path: Path
+) -> None:
     found = read(rack, drills(tmp_path, usual(0), usual(2), usual(1), usual(20)))
     (line,) = found.lines
     (late,) = line.slower
@@ -58,33 +60,37 @@ def test_a_recovery_beyond_the_usual_spread_is_slower(rack: Inventory, tmp_path:
     assert (line.newest_drill.verdict, line.verdict, found.verdict) == (PASS, FAIL, FAIL)
 
 
-def test_the_usual_spread_is_no_finding(rack: Inventory, tmp_path: Path) -> None:
+def test_history_does_not_flag_a_recovery_within_the_usual_range(
+    rack: Inventory, tmp_path: Path
+) -> None:
     found = read(rack, drills(tmp_path, usual(0), usual(4), usual(2), usual(6)))
     assert found.lines[0].slower == ()
     assert found.verdict is PASS
 
 
-def test_two_drills_are_too_few_to_compare_with() -> None:
+def test_history_needs_more_than_two_drills_to_flag_a_slow_recovery() -> None:
     assert slower_than_usual([{"a": 60.0}, {"a": 61.0}, {"a": 200.0}]) == ()
     assert slower_than_usual([{"a": 60.0}, {"a": 61.0}, {"a": 60.0}, {"a": 200.0}])
     assert slower_than_usual([]) == ()
 
 
 @pytest.mark.parametrize("number", range(1, 7))
-def test_slow_ones_are_told_until_five_in_a_row_make_them_usual(number: int) -> None:
+def test_slow_recoveries_are_flagged_until_five_in_a_row_become_the_new_baseline(
+    number: int,
+) -> None:
     before = [{"a": seconds} for seconds in (240.0, 244.0, 239.0)]
     found = slower_than_usual([*before, *({"a": 330.0 + more} for more in range(number))])
     assert [item.usual_s for item in found] == ([240.0] if number <= 5 else [])
 
 
-def test_recoveries_of_long_ago_are_not_the_usual_ones() -> None:
+def test_old_recoveries_are_excluded_from_the_usual_recovery_time() -> None:
     """A site that became faster is compared with its last twenty recoveries."""
     times = [*[240.0] * 40, *[100.0] * 20, 180.0]
     (found,) = slower_than_usual([{"a": seconds} for seconds in times])
     assert found.usual_s == 100
 
 
-def test_a_usual_one_between_slow_ones_keeps_them_slow() -> None:
+def test_normal_recovery_between_slow_ones_keeps_the_earlier_baseline() -> None:
     times = [240.0, 244.0, 239.0, *[330.0, 330.0, 330.0, 330.0, 241.0] * 4, 330.0]
     (found,) = slower_than_usual([{"a": seconds} for seconds in times])
     assert found.usual_s < 245
@@ -101,11 +107,13 @@ def test_a_usual_one_between_slow_ones_keeps_them_slow() -> None:
         ([], False),
     ],
 )
-def test_flaky_is_failed_passed_and_failed_again(verdicts: list[Verdict], flaky: bool) -> None:
+def test_drill_is_flaky_if_it_failed_passed_and_failed_again(
+    verdicts: list[Verdict], flaky: bool
+) -> None:
     assert is_flaky(verdicts) is flaky
 
 
-def test_a_killed_drill_is_unproven_and_a_damaged_one_is_named(
+def test_history_shows_a_killed_drill_as_unproven_and_names_a_damaged_one(
     rack: Inventory, tmp_path: Path
 ) -> None:
     drills(tmp_path, usual())
@@ -120,13 +128,15 @@ def test_a_killed_drill_is_unproven_and_a_damaged_one_is_named(
     assert found.verdict is UNPROVEN
 
 
-def test_plans_and_other_sites_do_not_count(rack: Inventory, tmp_path: Path) -> None:
+def test_history_ignores_dry_runs_and_drills_of_other_sites(
+    rack: Inventory, tmp_path: Path
+) -> None:
     drills(tmp_path, usual(), usual(plan_only=True))
     assert len(read(rack, tmp_path).lines[0].attempts) == 1
     assert read(rack.model_copy(update={"site": "home"}), tmp_path).lines == ()
 
 
-def test_what_was_never_drilled_is_what_the_owner_has_consented_to(
+def test_history_lists_allowed_faults_that_were_never_drilled(
     rack: Inventory, tmp_path: Path
 ) -> None:
     none = {(item.target, item.fault) for item in read(rack, tmp_path).undrilled}
@@ -135,7 +145,7 @@ def test_what_was_never_drilled_is_what_the_owner_has_consented_to(
     assert none - {(item.target, item.fault) for item in some.undrilled} == {("pve1", "reboot")}
 
 
-def test_the_command_says_what_needs_a_look(
+def test_history_command_reports_drills_that_need_attention_and_writes_json_and_svg(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -172,6 +182,8 @@ def test_the_command_says_what_needs_a_look(
     assert Path("history.svg").read_text().startswith("<?xml")
 
 
-def test_a_picture_needs_a_recovery_time(rack: Inventory, tmp_path: Path) -> None:
+def test_history_chart_is_not_drawn_without_a_recovery_time(
+    rack: Inventory, tmp_path: Path
+) -> None:
     refused = read(rack, drills(tmp_path / "drills", usual(refused=("window: closed",))))
     assert not draw(refused, tmp_path / "history.svg")

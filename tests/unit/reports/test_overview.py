@@ -62,7 +62,7 @@ def test_every_page_says_that_recovery_time_excludes_the_hold(
         assert ("excludes" in text) == bool(held_s)
 
 
-def test_what_is_still_broken_comes_first_then_failures(tmp_path: Path) -> None:
+def test_overview_lists_unreverted_faults_first_and_then_failures(tmp_path: Path) -> None:
     stories = (
         told.FAILED,
         Story(node="pve2"),
@@ -84,7 +84,7 @@ def test_what_is_still_broken_comes_first_then_failures(tmp_path: Path) -> None:
     assert "refused, nothing was changed: consent: no" in text
 
 
-def test_each_target_has_its_outage_and_what_is_wrong_comes_first(tmp_path: Path) -> None:
+def test_overview_shows_the_outage_of_each_target_with_failures_first(tmp_path: Path) -> None:
     make(tmp_path / "drills", told.FAILED)
     rows = re.findall(r'<th scope="row">(.*?)</th>.*?<td class="(\w*)">(.*?)</td>', shown(tmp_path))
     assert [(re.sub("<.*?>", "", name), *rest) for name, *rest in rows] == [
@@ -98,7 +98,9 @@ def test_each_target_has_its_outage_and_what_is_wrong_comes_first(tmp_path: Path
     ]
 
 
-def test_a_probe_that_proves_nothing_is_no_steady_target(tmp_path: Path) -> None:
+def test_overview_does_not_count_a_target_with_a_broken_probe_as_having_stayed_up(
+    tmp_path: Path,
+) -> None:
     make(tmp_path / "drills", Story(broken={"icmp dns2": "no socket"}))
     text = shown(tmp_path)
     assert re.search(r"dns2<small> icmp</small></th>.*?unproven</td>", text)
@@ -106,7 +108,9 @@ def test_a_probe_that_proves_nothing_is_no_steady_target(tmp_path: Path) -> None
     assert "8 stayed up" in text
 
 
-def test_a_late_recovery_is_told_in_words(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_overview_describes_a_late_recovery_in_text(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     begin = told._begin
     monkeypatch.setattr(told, "_begin", lambda story: {**begin(story), "budget_s": 60.0})
     make(tmp_path / "drills", told.PASSED)
@@ -114,7 +118,7 @@ def test_a_late_recovery_is_told_in_words(tmp_path: Path, monkeypatch: pytest.Mo
     assert "Recovered in 83s, TOO LATE: 60s allowed" in text
 
 
-def test_texts_of_the_site_stay_text(tmp_path: Path) -> None:
+def test_overview_escapes_text_from_the_site(tmp_path: Path) -> None:
     wrong = Judgement(name="guests-boot", target=ODD, verdict=Verdict.FAIL, reason=ODD)
     make(tmp_path / "drills", Story(extra=(wrong,)))
     result(tmp_path, "check", "failed", ODD)
@@ -126,7 +130,7 @@ def test_texts_of_the_site_stay_text(tmp_path: Path) -> None:
     )
 
 
-def test_a_test_that_ended_worse_than_its_drill_is_no_pass(tmp_path: Path) -> None:
+def test_overview_shows_fail_if_the_scenario_failed_after_its_drill_passed(tmp_path: Path) -> None:
     drill = make(tmp_path / "drills", told.PASSED)
     result(tmp_path, "own", "failed", "AssertionError: the printer is away", drill.name)
     text = shown(tmp_path)
@@ -134,7 +138,9 @@ def test_a_test_that_ended_worse_than_its_drill_is_no_pass(tmp_path: Path) -> No
     assert "the scenario ended with: the printer is away" in text
 
 
-def test_tests_without_a_drill_count_and_a_finding_is_a_failure(tmp_path: Path) -> None:
+def test_overview_includes_tests_without_a_drill_and_shows_their_findings_as_failures(
+    tmp_path: Path,
+) -> None:
     result(tmp_path, "test_a", "broken", "blackstart.errors.Found: nas1 mounts nothing")
     result(tmp_path, "test_b", "broken", "blackstart.errors.Unproven: nas1 does not answer")
     result(tmp_path, "test_c", "passed")
@@ -151,7 +157,7 @@ def test_tests_without_a_drill_count_and_a_finding_is_a_failure(tmp_path: Path) 
     assert "Skipped tests: 1." in text
 
 
-def test_records_that_cannot_be_read_are_unproven(tmp_path: Path) -> None:
+def test_overview_shows_unreadable_drill_records_as_unproven(tmp_path: Path) -> None:
     make(tmp_path / "drills", told.PASSED)
     damaged = make(tmp_path / "drills", told.PASSED, 1)
     lines = (damaged / "journal.jsonl").read_text().splitlines()
@@ -165,13 +171,13 @@ def test_records_that_cannot_be_read_are_unproven(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", '{"uuid": "1", "na', "[1]"])
-def test_a_result_that_was_not_written_whole_is_unproven(tmp_path: Path, text: str) -> None:
+def test_overview_shows_a_partly_written_result_as_unproven(tmp_path: Path, text: str) -> None:
     result(tmp_path, "whole", "passed")
     (tmp_path / "results" / "torn-result.json").write_text(text)
     assert headings(shown(tmp_path))[0] == "UNPROVEN 2 tests: 1 unproven, 1 passed"
 
 
-def test_only_a_result_replaces_an_earlier_result(tmp_path: Path) -> None:
+def test_only_a_conclusive_drill_supersedes_an_earlier_one_in_the_overview(tmp_path: Path) -> None:
     """Without results of a run, the page has the last drills, each as it stands today."""
     for number, story in enumerate((told.FAILED, told.PASSED, told.FAILED, told.REFUSED)):
         make(tmp_path / "drills", story, number)
@@ -180,14 +186,14 @@ def test_only_a_result_replaces_an_earlier_result(tmp_path: Path) -> None:
     assert [drill.verdict.value for drill in found.earlier] == ["fail", "pass"]
 
 
-def test_in_one_run_no_drill_replaces_another(tmp_path: Path) -> None:
+def test_overview_keeps_repeated_drills_of_the_same_run(tmp_path: Path) -> None:
     for number, story in enumerate((told.FAILED, told.PASSED)):
         drill = make(tmp_path / "drills", story, number)
         result(tmp_path, str(number), "passed" if number else "failed", drill=drill.name)
     assert headings(shown(tmp_path))[0] == "FAIL 2 drills: 1 failed, 1 passed"
 
 
-def test_every_drill_of_a_large_run_is_there(
+def test_overview_lists_every_drill_of_a_large_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(reading, "MOST_DRILLS", 2)
@@ -209,7 +215,7 @@ def test_a_simulated_drill_says_so_beside_its_verdict(
     assert headings(shown(tmp_path))[1] == "PASS SIMULATED Reboot of pve1"
 
 
-def test_each_drill_leads_to_its_own_page_and_to_its_place_in_allures(tmp_path: Path) -> None:
+def test_overview_links_each_drill_to_its_own_page_and_its_allure_result(tmp_path: Path) -> None:
     drill = make(tmp_path / "drills", Story(node="a#b"))
     own = f"drills/{drill.name.replace('#', '%23')}.html"
     text = shown(tmp_path, Allure("allure.html", {drill.name: "allure.html#1f"}))

@@ -71,7 +71,7 @@ def rack() -> Inventory:
     return load(resolve_shipped("inventory/rack.yaml"))
 
 
-def test_it_shows_hosts_history_and_findings_worst_first() -> None:
+def test_status_page_shows_hosts_history_and_findings_worst_first() -> None:
     done = CliRunner().invoke(blackstart, ["history", "--page", "page.html"])
     assert done.exit_code == 1, done.output
     assert re.search(r"^missed: weekly2, \S+: it was off$", done.output, re.MULTILINE)
@@ -99,7 +99,7 @@ def test_it_shows_hosts_history_and_findings_worst_first() -> None:
     assert "<li>pve1: power-cut" in page
 
 
-def test_it_is_safe_to_open_anywhere(home: Path, rack: Inventory) -> None:
+def test_status_page_is_self_contained_and_escapes_its_text(home: Path, rack: Inventory) -> None:
     monitoring.write_page([rack], home / "reports/drills", home / "safe.html")
     page = (home / "safe.html").read_text()
     assert "<script" not in page
@@ -108,7 +108,7 @@ def test_it_is_safe_to_open_anywhere(home: Path, rack: Inventory) -> None:
     assert re.search(r"https?://", page) is None, "it asks no other server"
 
 
-def test_several_sites_on_one_page_the_worst_first(home: Path, rack: Inventory) -> None:
+def test_status_page_for_several_sites_lists_the_worst_first(home: Path, rack: Inventory) -> None:
     other = rack.model_copy(update={"site": "home"})
     files = {"home": "home.yaml"}
     monitoring.write_page([other, rack], home / "reports/drills", home / "both.html", files)
@@ -120,7 +120,7 @@ def test_several_sites_on_one_page_the_worst_first(home: Path, rack: Inventory) 
     assert isinstance(done.exception, UsageError)
 
 
-def test_a_site_writes_its_page_after_each_drill(home: Path, rack: Inventory) -> None:
+def test_status_page_is_rewritten_after_each_drill(home: Path, rack: Inventory) -> None:
     declared = rack.model_copy(update={"page": str(home / "own.html")})
     monitoring.publish_results(declared, home / "reports/drills")
     assert "Reboot of pve2 failed" in (home / "own.html").read_text()

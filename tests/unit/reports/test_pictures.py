@@ -44,7 +44,7 @@ def texts(figure: Figure) -> str:
     return "\n".join(text.get_text() for text in [*figure.axes[0].texts, *figure.texts])
 
 
-def test_rows_go_from_host_to_guests_to_what_they_serve(tmp_path: Path) -> None:
+def test_timeline_rows_are_ordered_by_host_then_guests_then_services(tmp_path: Path) -> None:
     rows = rows_of(make(tmp_path, told.PASSED))
     assert [("  " * row.depth) + row.series.probe for row in rows] == [
         "icmp pve1",
@@ -66,13 +66,15 @@ def test_rows_go_from_host_to_guests_to_what_they_serve(tmp_path: Path) -> None:
     ]
 
 
-def test_probe_that_nobody_declared_still_has_its_row(tmp_path: Path) -> None:
+def test_timeline_has_a_row_for_an_undeclared_probe(tmp_path: Path) -> None:
     recorded = read_directory(make(tmp_path, told.PASSED))
     rows = order_timeline_rows(recorded.series, ())
     assert {row.series.probe for row in rows} == {series.probe for series in recorded.series}
 
 
-def test_dark_is_the_lower_bound_and_light_the_upper(tmp_path: Path) -> None:
+def test_timeline_draws_the_lower_bound_of_an_outage_dark_and_the_upper_bound_light(
+    tmp_path: Path,
+) -> None:
     directory = make(tmp_path, told.FAILED)
     figure = timeline_of(directory)
     dark, light = bars(figure, style.DOWN), bars(figure, style.MAYBE_DOWN)
@@ -97,7 +99,7 @@ def test_dark_is_the_lower_bound_and_light_the_upper(tmp_path: Path) -> None:
         assert phase in shown
 
 
-def test_what_is_not_known_is_not_drawn_as_up(tmp_path: Path) -> None:
+def test_timeline_does_not_draw_unsampled_time_as_up(tmp_path: Path) -> None:
     story = Story(silent=(20.0, 26.0), broken={"icmp nas1": "no permission for ICMP"})
     figure = timeline_of(make(tmp_path, story))
     assert "probe icmp nas1 could not run: no permission for ICMP" in texts(figure)
@@ -107,7 +109,7 @@ def test_what_is_not_known_is_not_drawn_as_up(tmp_path: Path) -> None:
     assert (began, ended) == (pytest.approx(19.9, abs=0.2), pytest.approx(26.0, abs=0.2))
 
 
-def test_thirty_rows_keep_their_height(tmp_path: Path) -> None:
+def test_timeline_keeps_its_row_height_with_thirty_rows(tmp_path: Path) -> None:
     few = timeline_of(make(tmp_path, Story(), 0)).get_figheight()
     many = timeline_of(make(tmp_path, Story(more_guests=14), 1)).get_figheight()
     assert many - few == pytest.approx(14 * timeline.ROW_IN)
@@ -128,7 +130,7 @@ def test_recovery_bars_end_at_the_upper_bound_and_show_the_budget(tmp_path: Path
     assert "> 94s of 3m00s: not recovered" in texts(figure)
 
 
-def test_same_directory_gives_the_same_bytes(tmp_path: Path) -> None:
+def test_drill_charts_are_reproducible_byte_for_byte(tmp_path: Path) -> None:
     directory = make(tmp_path, told.PASSED)
     write_files(directory)
     names = ("timeline.svg", "timeline.png", "recovery.svg", "recovery.png", "summary.json")
@@ -139,13 +141,13 @@ def test_same_directory_gives_the_same_bytes(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("story", [told.REFUSED, told.CRASHED], ids=["refused", "crashed"])
-def test_no_samples_no_pictures(tmp_path: Path, story: Story) -> None:
+def test_drill_without_probe_samples_has_no_charts(tmp_path: Path, story: Story) -> None:
     directory = make(tmp_path, story)
     recorded, summary = read_directory(directory), summarise(directory)
     assert timeline.draw(recorded, summary) is None
     assert recovery.draw(directory, summary) is None
 
 
-def test_a_drill_without_its_files_hears_of_it(tmp_path: Path) -> None:
+def test_writing_charts_for_a_missing_drill_directory_raises_journal_error(tmp_path: Path) -> None:
     with pytest.raises(JournalError, match="cannot read"):
         EvidenceFiles().drill_end(tmp_path / "nowhere")

@@ -51,7 +51,9 @@ def test_drill_with_a_lost_service_has_no_recovery_time(tmp_path):
 
 
 @pytest.mark.parametrize(("excluded_s", "is_late"), [(0, True), (30, False)])
-def test_service_after_its_hosts_budget_is_a_warning(tmp_path, excluded_s, is_late):
+def test_service_that_recovers_after_the_boot_budget_of_its_host_is_a_warning(
+    tmp_path, excluded_s, is_late
+):
     output = terminal(*drill(tmp_path, nginx_back(95, 95, budget_s=90, excluded_s=excluded_s)))
     assert ("back after the host's budget: nginx on pve1" in output) is is_late
 
@@ -77,7 +79,7 @@ def test_terminal_lists_what_was_not_compared_on_a_guest_that_is_no_target(tmp_p
         ),
     ],
 )
-def test_history_reports_only_a_certain_regression_of_the_same_measure(
+def test_history_flags_a_slowdown_only_if_it_is_certain_and_measured_the_same_way(
     tmp_path, earlier, newest, comparable, slower
 ):
     for number, services in enumerate([earlier] * 3 + [nginx_back(*newest)]):

@@ -86,7 +86,7 @@ def test_a_site_without_evidence_is_unproven():
 
 
 @pytest.mark.parametrize("log", [True, False], ids=["logged", "stored-by-an-older-version"])
-def test_a_no_go_comes_first_without_any_drill(log):
+def test_status_page_leads_with_no_go_even_if_no_drill_has_run(log):
     verified(finding("docker1", FAIL), log=log)
     done, banner, tiles = history()
     assert banner == "NO-GO pve1 is not safe to reboot docker1: it stays off"
@@ -123,7 +123,7 @@ def test_a_blocker_of_a_cold_start_is_named_as_such():
     assert tiles["pve1"].startswith("No known problem")
 
 
-def test_checks_never_claim_that_a_host_came_back():
+def test_status_page_does_not_claim_that_a_host_came_back_from_checks_alone():
     verified()
     assert history()[1] == "GO No known problem Checks only: no host was booted."
     drilled(3)
@@ -132,7 +132,7 @@ def test_checks_never_claim_that_a_host_came_back():
     assert tiles["pve1"].startswith("Came back in a drill")
 
 
-def test_a_go_counts_its_open_warnings():
+def test_go_status_shows_the_number_of_open_warnings():
     verified(finding("app1", FAIL, severity=Severity.WARNING))
     assert history()[1].endswith("no host was booted. 1 warning is open.")
 
@@ -154,7 +154,7 @@ def test_the_power_forecast_names_each_unread_host_once():
     assert "calibrate" not in page
 
 
-def test_all_hosts_drilled_is_a_pass():
+def test_site_status_is_pass_when_every_host_passed_a_drill():
     for number, node in enumerate(RACK.nodes):
         drilled(1, number, node=node, downs={f"icmp {node}": (9.0, 40.0)})
     assert history()[1] == "PASS All 3 hosts came back in a drill"
@@ -165,7 +165,7 @@ def test_a_host_that_no_check_covered_is_unproven():
     assert history()[1].startswith("UNPROVEN nas1 is not known to come back")
 
 
-def test_a_twin_outlives_later_runs_without_one():
+def test_twin_result_stays_on_the_status_page_after_runs_without_a_twin():
     verified(finding("pve1", check=loss.BOOTS), twins=["pve1"], days_ago=2)
     verified()
     tile = history()[2]["pve1"]
@@ -173,7 +173,7 @@ def test_a_twin_outlives_later_runs_without_one():
     assert tile.endswith(f"Twin pass {NOW - timedelta(days=2):%Y-%m-%d} Drill not run")
 
 
-def test_a_failed_twin_and_its_fix_outlive_a_later_go():
+def test_failed_twin_and_its_fix_stay_on_the_status_page_after_a_later_go():
     failed = finding("pve1", FAIL, loss.BOOTS, fix="update-initramfs -u")
     verified(failed, twins=["pve1"], days_ago=2)
     verified()
@@ -185,14 +185,14 @@ def test_a_failed_twin_and_its_fix_outlive_a_later_go():
     assert history()[1].startswith("GO ")
 
 
-def test_a_twin_that_never_started_is_no_evidence():
+def test_twin_that_never_started_does_not_count_on_the_status_page():
     verified(finding("pve1", UNPROVEN, loss.BOOTS))
     _, banner, tiles = history()
     assert banner.startswith("UNPROVEN The last verify was incomplete")
     assert "Twin not run" in tiles["pve1"]
 
 
-def test_the_log_recognises_every_check_of_the_twin():
+def test_verification_log_recognises_every_twin_check():
     assert verifications.TWIN_BOOTS == loss.BOOTS
     assert all(Origin.from_check_name(name) is Origin.TWIN for name in loss.CLAIMS)
 
@@ -238,7 +238,7 @@ def test_a_cold_start_counts_for_the_hosts_that_went_down():
 @pytest.mark.parametrize(
     "file", ["verify/rack.json", "verify/history/rack.json", "findings/rack.json"]
 )
-def test_a_damaged_file_is_reported_and_never_green(file):
+def test_status_page_reports_a_damaged_file_and_is_not_green(file):
     verified()
     Path("reports", file).write_text("[1")
     done, banner, _ = history()
@@ -246,7 +246,7 @@ def test_a_damaged_file_is_reported_and_never_green(file):
     assert file in banner
 
 
-def test_text_of_a_host_stays_text():
+def test_status_page_escapes_text_from_a_host():
     verified(finding("pve1", FAIL, problem=ODD, fix=ODD))
     history()
     page = Path("page.html").read_text()
@@ -268,7 +268,7 @@ def test_findings_list_starts_with_the_worst_state(found, word):
     assert (done.exit_code, done.output.split("  ")[0]) == (0, word)
 
 
-def test_the_log_is_private_and_bounded(monkeypatch):
+def test_verification_log_is_owner_only_and_limited_in_size(monkeypatch):
     monkeypatch.setattr(verifications, "MAX_RUNS", 2)
     for days_ago in (2, 1, 0):
         verified(days_ago=days_ago)
@@ -281,5 +281,5 @@ def test_the_log_is_private_and_bounded(monkeypatch):
     ("seconds", "text"),
     [(5, "just now"), (3599, "59 min ago"), (86400, "1 day ago"), (-900, "in the future")],
 )
-def test_age(seconds, text):
+def test_age_of_a_result_is_formatted_in_readable_units(seconds, text):
     assert format_age(NOW - timedelta(seconds=seconds), NOW) == text

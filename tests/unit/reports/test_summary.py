@@ -31,7 +31,7 @@ def guest(summary: Summary, name: str) -> GuestRecovery:
     [("passed", told.PASSED), ("failed", told.FAILED)],
     ids=lambda item: item if isinstance(item, str) else "",
 )
-def test_golden(tmp_path: Path, name: str, story: Story) -> None:
+def test_drill_summary_matches_the_golden_file(tmp_path: Path, name: str, story: Story) -> None:
     directory = make(tmp_path, story)
     write_summary(directory)
     found = json.loads((directory / FILE_NAME).read_text())
@@ -40,7 +40,7 @@ def test_golden(tmp_path: Path, name: str, story: Story) -> None:
     assert found == json.loads(golden.read_text())
 
 
-def test_writing_again_gives_the_same_bytes(tmp_path: Path) -> None:
+def test_drill_summary_is_reproducible_byte_for_byte(tmp_path: Path) -> None:
     directory = make(tmp_path, told.FAILED)
     write_summary(directory)
     first = (directory / FILE_NAME).read_bytes()
@@ -49,7 +49,9 @@ def test_writing_again_gives_the_same_bytes(tmp_path: Path) -> None:
     assert not list(directory.glob("*.part"))
 
 
-def test_what_the_issue_asks_for_is_there(tmp_path: Path) -> None:
+def test_summary_json_of_a_failed_drill_has_its_results_and_classified_differences(
+    tmp_path: Path,
+) -> None:
     directory = make(tmp_path, told.FAILED)
     write_summary(directory)
     found: dict[str, Any] = json.loads((directory / FILE_NAME).read_text())
@@ -73,7 +75,7 @@ def test_what_the_issue_asks_for_is_there(tmp_path: Path) -> None:
         ("judgement", "in phase judge, after step judgement"),
     ],
 )
-def test_drill_that_stopped_is_unproven_and_says_where(
+def test_interrupted_drill_is_unproven_and_its_summary_names_the_last_step(
     tmp_path: Path, step: str, where: str
 ) -> None:
     summary = told_as(tmp_path, Story(stops_after=step))
@@ -85,13 +87,17 @@ def test_drill_that_stopped_is_unproven_and_says_where(
     assert ("may not have been reverted" in summary.reason) is planned
 
 
-def test_stop_with_a_failure_judged_is_unproven_and_tells_of_the_failure(tmp_path: Path) -> None:
+def test_drill_interrupted_after_a_failure_is_unproven_and_reports_the_failure(
+    tmp_path: Path,
+) -> None:
     summary = told_as(tmp_path, Story(extra=told.FAILED.extra, stops_after="differences"))
     assert summary.verdict is Verdict.UNPROVEN
     assert summary.reason.endswith("an invariant had already failed")
 
 
-def test_torn_last_line_is_said_and_hides_nothing(tmp_path: Path) -> None:
+def test_summary_reports_a_truncated_last_journal_line_and_keeps_the_other_entries(
+    tmp_path: Path,
+) -> None:
     summary = told_as(tmp_path, told.CRASHED)
     assert "in an incomplete line" in summary.reason
     assert [span.phase for span in summary.phases] == ["guard", "baseline", "arm", "inject"]
@@ -99,7 +105,7 @@ def test_torn_last_line_is_said_and_hides_nothing(tmp_path: Path) -> None:
     assert guest(summary, "maas").note == "not probed"
 
 
-def test_refused_drill_touched_nothing(tmp_path: Path) -> None:
+def test_summary_of_a_refused_drill_shows_that_nothing_was_changed(tmp_path: Path) -> None:
     summary = told_as(tmp_path, told.REFUSED)
     assert summary.verdict is Verdict.UNPROVEN
     assert summary.refused == ("consent: pve1 has not opted in to reboot",)
@@ -107,14 +113,14 @@ def test_refused_drill_touched_nothing(tmp_path: Path) -> None:
     assert summary.guests == ()
 
 
-def test_fault_that_did_not_bite(tmp_path: Path) -> None:
+def test_summary_is_unproven_when_the_fault_had_no_effect(tmp_path: Path) -> None:
     summary = told_as(tmp_path, told.DID_NOT_BITE)
     assert summary.verdict is Verdict.UNPROVEN
     assert summary.proof == "pve1 runs on, boot id 3f2a0c1e"
     assert summary.marks.active_at is None
 
 
-def test_damaged_journal_is_an_error_and_no_summary(tmp_path: Path) -> None:
+def test_damaged_journal_raises_instead_of_giving_a_summary(tmp_path: Path) -> None:
     directory = make(tmp_path, told.PASSED)
     journal = directory / "journal.jsonl"
     lines = journal.read_text().splitlines(keepends=True)
@@ -123,7 +129,7 @@ def test_damaged_journal_is_an_error_and_no_summary(tmp_path: Path) -> None:
         summarise(directory)
 
 
-def test_unreadable_samples_prove_nothing(tmp_path: Path) -> None:
+def test_unreadable_probe_samples_leave_recovery_unproven(tmp_path: Path) -> None:
     directory = make(tmp_path, told.PASSED)
     (directory / "samples.json").write_text('[{"probe": "icmp maas"')
     summary = summarise(directory)
@@ -138,7 +144,7 @@ def test_broken_probe_leaves_its_guest_unproven(tmp_path: Path) -> None:
     assert app1.note == "probe icmp app1 could not run: no permission for ICMP"
 
 
-def test_machine_that_stood_still_for_long_leaves_its_guests_unproven(tmp_path: Path) -> None:
+def test_long_sampling_gap_leaves_the_recovery_of_guests_unproven(tmp_path: Path) -> None:
     summary = told_as(tmp_path, Story(silent=(20.0, 90.0)))
     app1 = next(item for item in summary.probes if item.probe == "icmp app1")
     assert app1.coverage < 0.5
@@ -154,7 +160,7 @@ def test_machine_that_stood_still_for_long_leaves_its_guests_unproven(tmp_path: 
         ((2000.0, 3000.0), True, "stayed up"),
     ],
 )
-def test_recovery_against_budget(
+def test_summary_says_whether_a_guest_recovered_within_its_budget(
     tmp_path: Path, down: tuple[float, float], within: bool | None, note: str
 ) -> None:
     found = guest(told_as(tmp_path, Story(downs={"icmp maas": down})), "maas")
@@ -170,7 +176,7 @@ def test_recovery_against_budget(
         (1e6, False, "did not recover"),
     ],
 )
-def test_recovery_around_a_budget_of_50_s(
+def test_summary_handles_recovery_times_at_the_boundary_of_the_budget(
     tmp_path: Path, back: float, within: bool | None, note: str
 ) -> None:
     story = Story(downs={"icmp maas": (3.0, back)}, guest_budget_s=50.0)

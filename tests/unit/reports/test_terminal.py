@@ -28,7 +28,9 @@ def line(found: list[str], label: str) -> str:
     return only
 
 
-def test_pass_is_ten_lines_with_the_decision_first(tmp_path: Path) -> None:
+def test_terminal_summary_of_a_passed_drill_fits_ten_lines_with_the_verdict_first(
+    tmp_path: Path,
+) -> None:
     found = shown(make(tmp_path, told.PASSED))
     assert len(found) == 10
     assert found[0] == "PASS      test_node_reboot[pve1] on rack in 1m54s: 26 invariants passed"
@@ -41,7 +43,9 @@ def test_pass_is_ten_lines_with_the_decision_first(tmp_path: Path) -> None:
     assert found[-1] == "next      blackstart drill --all"
 
 
-def test_fail_names_each_broken_promise_and_how_to_look(tmp_path: Path) -> None:
+def test_terminal_summary_names_each_failed_invariant_and_a_command_to_investigate(
+    tmp_path: Path,
+) -> None:
     found = shown(make(tmp_path, told.FAILED))
     assert found[0].startswith("FAIL ")
     assert found[0].endswith("2 failed of 26 invariants")
@@ -63,7 +67,7 @@ def test_more_than_five_blockers_are_counted_not_listed(tmp_path: Path) -> None:
     assert "          ... and 2 more invariants did not pass; see summary.json" in found
 
 
-def test_refusal_gives_the_reason_and_claims_no_measurement(tmp_path: Path) -> None:
+def test_summary_of_a_refused_drill_gives_the_reason_and_no_measurements(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.REFUSED))
     assert "was refused, and nothing was changed" in found[0]
     assert line(found, "refused") == "refused   consent: pve1 has not opted in to reboot"
@@ -77,14 +81,16 @@ def test_more_than_five_refusals_are_counted_not_listed(tmp_path: Path) -> None:
     assert "          ... and 2 more refusals; see summary.json" in found
 
 
-def test_plan_says_that_nothing_was_touched(tmp_path: Path) -> None:
+def test_dry_run_summary_says_that_nothing_was_changed(tmp_path: Path) -> None:
     found = shown(make(tmp_path, Story(plan_only=True)))
     assert found[0].endswith("nothing was changed")
     assert line(found, "next").endswith("run the same command without --plan")
     assert not [text for text in found if text.startswith("evidence")]
 
 
-def test_crash_shows_the_open_fault_and_its_rescue(tmp_path: Path) -> None:
+def test_summary_of_a_crashed_drill_shows_the_unreverted_fault_and_how_to_revert_it(
+    tmp_path: Path,
+) -> None:
     found = shown(make(tmp_path, told.CRASHED))
     assert found[0].startswith("UNPROVEN ")
     assert "stops in phase inject" in found[0]
@@ -95,7 +101,7 @@ def test_crash_shows_the_open_fault_and_its_rescue(tmp_path: Path) -> None:
     assert "journalctl" in line(found, "next")
 
 
-def test_fault_that_did_not_bite_says_so_twice(tmp_path: Path) -> None:
+def test_fault_without_effect_is_shown_as_unconfirmed_and_unproven(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.DID_NOT_BITE))
     assert line(found, "effect") == "effect    not confirmed: pve1 runs on, boot id 3f2a0c1e"
     assert "fault-bit [pve1]" in line(found, "unproven")
@@ -120,7 +126,9 @@ def test_narrow_terminal_wraps_under_the_label(tmp_path: Path, width: int) -> No
     assert all(text.startswith(" " * 10) or text[:9].strip() for text in plain)
 
 
-def test_no_color_leaves_no_colour(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_color_variable_disables_coloured_output(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("NO_COLOR", "1")
     bare = shown(make(tmp_path, told.FAILED), Console(file=io.StringIO(), force_terminal=True))
     assert not any("\x1b[31" in text or "\x1b[1;31" in text for text in bare)
@@ -130,7 +138,7 @@ def test_no_color_leaves_no_colour(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert any("\x1b[1;31" in text for text in coloured)
 
 
-def test_terminal_that_knows_no_unicode_gets_ascii(tmp_path: Path) -> None:
+def test_terminal_without_unicode_support_gets_ascii_output(tmp_path: Path) -> None:
     raw = io.BytesIO()
     file = io.TextIOWrapper(raw, encoding="ascii")
     directory = make(tmp_path, told.PASSED)
@@ -139,14 +147,16 @@ def test_terminal_that_knows_no_unicode_gets_ascii(tmp_path: Path) -> None:
     assert b"maas <=58s (budget 3m00s)" in raw.getvalue()
 
 
-def test_observer_says_when_there_is_no_summary(tmp_path: Path) -> None:
+def test_terminal_reporter_says_when_the_drill_summary_is_unavailable(tmp_path: Path) -> None:
     console = Console(file=io.StringIO())
     TerminalSummary(console).drill_end(tmp_path)
     assert isinstance(console.file, io.StringIO)
     assert console.file.getvalue().startswith("error     the result of the drill cannot be shown: ")
 
 
-def test_the_next_command_names_the_site_and_no_file_of_a_checkout(tmp_path: Path) -> None:
+def test_suggested_next_command_names_the_site_and_no_path_in_a_source_checkout(
+    tmp_path: Path,
+) -> None:
     lost = summarise(make(tmp_path, told.PASSED)).model_copy(
         update={"verdict": Verdict.UNPROVEN, "test": "::test_node_reboot[pve1]"}
     )

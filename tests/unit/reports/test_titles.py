@@ -22,5 +22,5 @@ def test_every_shipped_scenario_has_a_title():
         ("test_node_reboot[{0}[x]]", "Reboot of {0}[x]"),
     ],
 )
-def test_title(scenario, title):
+def test_drill_title_is_built_from_the_scenario_and_its_targets(scenario, title):
     assert drill_title(scenario, ("a", "b")) == title

@@ -18,6 +18,6 @@ from blackstart.upgrades.jobs import Job, JobState
         ({0: "lost\n"}, JobState.LOST),
     ],
 )
-def test_job_runs_until_it_ends_times_out_or_silently_waits_for_input(polls, state):
+def test_upgrade_job_is_polled_until_it_ends_times_out_or_stalls_at_a_prompt(polls, state):
     job = Job(deadline=100, prompt_s=10)
     assert [job.update(output, at) for at, output in polls.items()][-1] is state
