@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Any
 
+from blackstart.drill.clients import describe_clients
 from blackstart.drill.clock import Condition, DrillAborted, InterruptibleClock
 from blackstart.drill.follow_ups import FollowUpFaults
 from blackstart.drill.forecasting import (
@@ -446,6 +447,8 @@ class Admission:
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
         self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
+        for text in describe_clients(self.site, plan) if self.terms.plan_only else ():
+            self.log.note(Note(text, NoteKind.NOTICE))
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.parameters.get("foretold", ()):
             self.log.note(line)

@@ -477,6 +477,8 @@ class Site:
     """The same for guests without an ssh login, which are compared only if they can be entered."""
     recovered_states: dict[str, Any] = field(default_factory=dict)
     """The last read of each host that came back unchanged, which the next drill may reuse."""
+    surveyed_states: dict[str, Any] = field(default_factory=dict)
+    """The state or error of each host, which all plans of a session share."""
     census: Census | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
 

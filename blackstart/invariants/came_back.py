@@ -11,8 +11,10 @@ from blackstart.hoststate.changes import join_first_names
 from blackstart.hoststate.comparison import rules_for
 from blackstart.hoststate.logs import edited_access_files
 from blackstart.hoststate.model import HostState
+from blackstart.hoststate.startup.lost_races import with_lost_races
 from blackstart.model.host_comparison import HostComparison
 from blackstart.model.inventory import Inventory
+from blackstart.model.races import LostRace
 from blackstart.model.verdict import Judgement, Verdict
 
 NAME = "came-back"
@@ -28,6 +30,7 @@ class HostRecord:
         lockout_risks: The saved settings that could explain a lost login.
         is_optional: Whether it is a guest without a login, which need not be readable.
         peers: The names of the site's services by ``ADDRESS:PORT``.
+        races: The boot race behind each loss that has one, by key.
     """
 
     before: HostState | None
@@ -37,6 +40,7 @@ class HostRecord:
     lockout_risks: Sequence[str] = ()
     is_optional: bool = False
     peers: Mapping[str, str] = field(default_factory=dict)
+    races: Mapping[str, LostRace] = field(default_factory=dict)
 
     def assess(self, inventory: Inventory, host: str, today: date) -> Assessment | None:
         """Compare the two states; return ``None`` if one of them could not be read."""
@@ -44,7 +48,7 @@ class HostRecord:
             return None
         rules, tolerate = rules_for(inventory, host, self.peers), inventory.tolerate
         result = assess(host, self.before, self.after, rules, tolerate=tolerate, today=today)
-        return result.with_logs(self.logs)
+        return with_lost_races(result.with_logs(self.logs), self.races)
 
 
 def judge_host(

@@ -17,6 +17,7 @@ from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import EVERYTHING, READ_S, StateReader
 from blackstart.hoststate.readers import guest_readers, host_readers
 from blackstart.hoststate.recovery import Policy
+from blackstart.hoststate.startup.lost_races import read_lost_races
 from blackstart.hoststate.waiting import HostWait, boot_budget_s, longest_wait_s
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_fact
@@ -71,11 +72,11 @@ def _read_host(
     saved: Mapping[str, HostState] | None,
     report: Callable[[str], None],
 ) -> HostReading:
-    logs: dict[str, list[str]] = {}
+    reasons: dict[str, Any] = {}
     if saved is None:
         state = reader.read_baseline()
     elif reader.host in saved:
-        state, logs = _read_after_upgrade(site, reader, saved[reader.host], report)
+        state, reasons = _read_after_upgrade(site, reader, saved[reader.host], report)
     else:
         state = reader.read()
     try:
@@ -83,19 +84,21 @@ def _read_host(
             reader.runner, reader.host, read_rollback.SECTIONS, timeout_s=WAY_BACK_S
         )
     except DriverError as error:
-        return unreadable_host_reading(error).model_copy(update={"state": state, "logs": logs})
+        return unreadable_host_reading(error).model_copy(update={"state": state, **reasons})
     menu, root = read_rollback.parse_rollback_options(answers)
-    return HostReading(state=state, menu=menu, root=root, logs=logs)
+    return HostReading(state=state, menu=menu, root=root, **reasons)
 
 
 def _read_after_upgrade(
     site: Site, reader: StateReader, before: HostState, report: Callable[[str], None]
-) -> tuple[HostState, dict[str, list[str]]]:
-    """Wait for a host to recover; return its state, and the logs of its losses."""
+) -> tuple[HostState, dict[str, Any]]:
+    """Wait for a host to recover; return its state, and the logs and races of its losses."""
     inventory, clock, host = site.inventory, site.clock, reader.host
     today = datetime.fromtimestamp(clock.wall(), UTC).date()
     assess = partial(assess_in_place, inventory, host, before, today=today)
     deadline = clock.monotonic() + boot_budget_s(inventory, host)
     policy = Policy(deadline, inventory.hold, inventory.settle)
     result = HostWait(reader, before, assess, policy, clock.monotonic).run(clock.sleep, report)
-    return result.after, read_logs(reader.runner, host, result.owners, before)
+    logs = read_logs(reader.runner, host, result.owners, before)
+    races = read_lost_races(reader.runner, result.with_logs(logs))
+    return result.after, {"logs": logs, "races": races}

@@ -9,6 +9,7 @@ from pydantic import TypeAdapter
 
 from blackstart.hoststate.model import HostState
 from blackstart.model.observed import Observed, Record
+from blackstart.model.races import LostRace
 
 SNAPSHOT_MIB = range(1024, 8192 + 1)
 """The size range of a thick LVM snapshot: the minimum for an upgrade, and the most to suggest."""
@@ -52,6 +53,7 @@ class HostReading(Record):
     menu: Observed[BootMenu]
     root: Observed[Root]
     logs: dict[str, list[str]] = {}  # noqa: RUF012 - pydantic copies it
+    races: dict[str, LostRace] = {}  # noqa: RUF012
     """The log of each unit or container that has lost something in the upgrade."""
 
 

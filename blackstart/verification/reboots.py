@@ -18,6 +18,7 @@ from blackstart.hoststate.model import LONGEST_BOOT_S, HostState
 from blackstart.hoststate.outages import Reading, time_boot
 from blackstart.hoststate.read import PAUSE_S, StateReader
 from blackstart.hoststate.recovery import Policy
+from blackstart.hoststate.startup.lost_races import read_lost_races, with_lost_races
 from blackstart.hoststate.waiting import HostWait, boot_budget_s
 from blackstart.model.coverage import Coverage
 from blackstart.model.finding import CAME_BACK, Finding
@@ -229,7 +230,9 @@ class HostObserver:
             wait = HostWait(self.reader, before, comparer, self._policy(good), time.monotonic)
             result = wait.run(time.sleep, self.report)
             comparer.readings = wait.readings
-        return result.with_logs(read_logs(self.reader.runner, result.host, result.owners, before))
+        runner = self.reader.runner
+        result = result.with_logs(read_logs(runner, result.host, result.owners, before))
+        return with_lost_races(result, read_lost_races(runner, result))
 
     def _budget_left_s(self, good: GoodState) -> float:
         host = good.beside.host if good.beside else self.reader.host

@@ -1,0 +1,92 @@
+"""Read which units systemd starts only after which others."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from blackstart.drivers import sections
+from blackstart.drivers.base import CommandRunner
+from blackstart.model.boot_graph import reachable_parts
+from blackstart.model.races import NAMES, NETWORK
+
+ORDERING = sections.shell_section(
+    "ordering",
+    60,
+    "exec systemctl show --all -p Id,After,TriggeredBy,ActiveState,"
+    "InactiveExitTimestampMonotonic,ConditionTimestampMonotonic -- "
+    "'*.service' '*.socket' '*.target' '*.mount' '*.automount' '*.path' '*.timer'",
+)
+_TARGETS = {NETWORK: "network-online.target", NAMES: "nss-lookup.target"}
+_ENGINES = ("docker.service", "snap.docker.dockerd.service", "podman-restart.service")
+
+
+@dataclass(frozen=True, slots=True)
+class Ordering:
+    """The declared start order of a host's units.
+
+    Attributes:
+        after: The units that each one directly waits for. Units that were never started are not
+            among those, because systemd orders jobs: nothing waits through a unit without one.
+        activators: The active sockets and automounts that make the clients of a unit wait.
+    """
+
+    after: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    activators: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+
+    def predecessors(self, name: str) -> frozenset[str]:
+        """Return every unit that a unit, container or provider waits for, directly or not."""
+        if not name.startswith("container "):
+            return reachable_parts(_TARGETS.get(name, name), self.after)
+        engine = next((unit for unit in _ENGINES if unit in self.after), None)
+        return self.predecessors(engine) | {engine} if engine else frozenset()
+
+    def waits_for(self, consumer: str, provider: str) -> bool:
+        """Return whether a consumer starts only after a provider. None waits for a container."""
+        return _TARGETS.get(provider, provider) in self.predecessors(consumer)
+
+    def is_ordered(self, consumer: str, provider: str) -> bool:
+        """Return whether a consumer waits for a provider, or for its socket or automount."""
+        units = (provider, *self.activators.get(provider, ()))
+        return any(self.waits_for(consumer, unit) for unit in units)
+
+
+def read_ordering(runner: CommandRunner, host: str) -> Ordering:
+    """Read a host's ordering; it is empty without systemd. Raises ``DriverError``."""
+    timeout_s = sections.max_duration_s([ORDERING]) + sections.LOGIN_S
+    answers = sections.run(runner, host, [ORDERING], timeout_s=timeout_s)
+    return parse_ordering(answers[ORDERING.name].lines)
+
+
+def parse_ordering(lines: Iterable[str]) -> Ordering:
+    """Parse the output of ``ORDERING``."""
+    units = {unit["Id"]: unit for unit in _blocks(lines) if "Id" in unit}
+    active = {name for name, unit in units.items() if unit.get("ActiveState") == "active"}
+    started = active | {
+        name
+        for name, unit in units.items()
+        if any(key.endswith("Monotonic") and value != "0" for key, value in unit.items())
+    }
+    blocking = {name for name in active if name.endswith((".socket", ".automount"))}
+    return Ordering(
+        {name: _names(units[name].get("After", ""), started) for name in started},
+        {name: _names(units[name].get("TriggeredBy", ""), blocking) for name in started},
+    )
+
+
+def _blocks(lines: Iterable[str]) -> Iterator[dict[str, str]]:
+    block: dict[str, str] = {}
+    for line in lines:
+        key, _, value = line.partition("=")
+        if not line or key in block:
+            yield block
+            block = {}
+        if line:
+            block[key] = value
+    yield block
+
+
+def _names(text: str, among: set[str]) -> tuple[str, ...]:
+    """Split a list of units. systemctl quotes a name with a backslash, and doubles that."""
+    names = (word.strip('"').replace("\\\\", "\\") for word in text.split())
+    return tuple(name for name in names if name in among)
