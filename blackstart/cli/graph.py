@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import sys
+from dataclasses import replace
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
@@ -16,11 +18,18 @@ from blackstart.connect.wiring import connect
 from blackstart.forecast.collect import calculate_expectation, read_boots
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
+from blackstart.graph.observed import ObservedServices
 from blackstart.graph.outlook import analyse_boot_graph
+from blackstart.hoststate.startup.survey import survey_orderings, survey_states
 from blackstart.loader.inventory import load
 from blackstart.model.act import COLD_START
+from blackstart.model.applicability import not_applicable_reasons
+from blackstart.model.finding import valid_acceptances
+from blackstart.model.inventory import Inventory
+from blackstart.model.races import RACES
 from blackstart.reports.boot_graph.outlook import outlook_as_json, print_outlook
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
+from blackstart.reports.findings.book import Book, findings_file, read
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
 
@@ -44,7 +53,8 @@ def graph(
 
     The graph covers power, machines, mounts, guests and DNS names. The output lists dependency
     cycles that would never start, the start order, when each component is up, how to shorten that
-    time, and single points of failure. Changes nothing.
+    time, and single points of failure. It also shows what the running services use, and whether
+    each dependency is ordered, unordered, or tested by `verify --twin --races`. Changes nothing.
 
     \b
       blackstart graph --svg boot.svg
@@ -53,6 +63,7 @@ def graph(
     could not be read.
     """
     inventory = load(Path(inventory_file))
+    book = read(findings_file(drills, inventory.site))
     occasion = Occasion(fault=COLD_START)
     with connect(
         inventory, rack_secrets=enter_location(inventory).secrets, purpose="checks"
@@ -60,11 +71,16 @@ def graph(
         inventory = site.inventory
         given = boot_inputs_of(site)
         boots = read_boots(site, given.facts, occasion)
+        states, unobserved = survey_states(site)
+        observed = ObservedServices(states, survey_orderings(site, states))
     expected = calculate_expectation(
         given, occasion, partial(past_drills, inventory.site, drills), boots
     )
     measured = [(item.drill, item.back_s) for item in boot_recovery_history(inventory.site, drills)]
-    told = analyse_boot_graph(boot_graph(given), inventory, measured)
+    built = boot_graph(given, with_recorded_races(observed, book, inventory))
+    told = analyse_boot_graph(built, inventory, measured).model_copy(
+        update={"unobserved": unobserved}
+    )
     file = short_path(inventory_file)
     print_outlook(console(output), told, everything=everything, inventory=file, expected=expected)
     if svg is not None:
@@ -76,3 +92,18 @@ def graph(
         whole["outage"] = expected.model_dump(mode="json")
         write_atomically(json.dumps(whole, indent=2) + "\n", output)
     sys.exit(told.verdict.exit_code)
+
+
+def with_recorded_races(
+    observed: ObservedServices, book: Book, inventory: Inventory
+) -> ObservedServices:
+    """Add the open races and the passed tests of the site's record."""
+    today, excepted = datetime.now(UTC).date(), not_applicable_reasons(inventory)
+    races = [(item.target, race) for item in book.open_findings for race in item.details.races]
+    accepted = [
+        (host, race)
+        for host, race in races
+        if (RACES, host) in excepted
+        or valid_acceptances(inventory.accept, (RACES, host), today).keys() & {None, race.item}
+    ]
+    return replace(observed, tested=book.survived, races=races, accepted=accepted)

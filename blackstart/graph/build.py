@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 from blackstart.graph.builder import BootInputs, GraphBuilder, part_id
 from blackstart.graph.guests import add_guests, dhcp_servers
 from blackstart.graph.hosts import add_hosts, find_machine_at
+from blackstart.graph.observed import ObservedServices, add_observed_services
 from blackstart.model.boot_graph import BootGraph, Part, PartKind
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Service
@@ -101,7 +102,7 @@ def node_of(builder: GraphBuilder, guest: str) -> str:
 # --- Entry point.
 
 
-def boot_graph(given: BootInputs) -> BootGraph:
+def boot_graph(given: BootInputs, observed: ObservedServices | None = None) -> BootGraph:
     """Build the graph of what waits for what after a cold start, with evidence for each link.
 
     This is a pure function. Anything that could not be read is listed in ``unknown``.
@@ -110,4 +111,6 @@ def boot_graph(given: BootInputs) -> BootGraph:
     add_hosts(builder)
     add_guests(builder)
     add_services(builder)
+    if observed is not None:
+        add_observed_services(builder, observed)
     return builder.build()

@@ -11,7 +11,7 @@ from blackstart.graph.failures import (
     shared_failure_domains,
     single_points_of_failure,
 )
-from blackstart.model.boot_graph import SEEN, BootGraph
+from blackstart.model.boot_graph import SEEN, BootGraph, Link, Order, PartKind
 from blackstart.model.boot_schedule import Expected, Own, Prediction, derive_start_durations
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
@@ -56,6 +56,7 @@ class Outlook(Record):
     """The analysis of a site's cold start.
 
     ``never`` has the ids of user-visible parts that would not start by themselves.
+    ``unobserved`` has the reason for each host whose services could not be read.
     """
 
     prediction: Prediction
@@ -64,6 +65,7 @@ class Outlook(Record):
     path: tuple[Expected, ...]
     failures: tuple[Failure, ...]
     pairs: tuple[Shared, ...]
+    unobserved: Mapping[str, str] = {}
 
     @property
     def graph(self) -> BootGraph:
@@ -80,9 +82,14 @@ class Outlook(Record):
         return tuple(causes.values())
 
     @property
+    def races(self) -> tuple[Link, ...]:
+        """Return the races that a twin has lost, and that the owner has not accepted."""
+        return tuple(link for link in self.graph.uses if link.order is Order.RACE)
+
+    @property
     def verdict(self) -> Verdict:
         """Return fail if something would not start, and unproven if something could not be read."""
-        if self.cycles or self.never:
+        if self.cycles or self.never or self.races:
             return Verdict.FAIL
         if self.graph.unknown or not self.path:
             return Verdict.UNPROVEN
@@ -98,11 +105,12 @@ def analyse_boot_graph(
     prediction = predict_cold_start(graph, inventory, measured)
     declared = groups(inventory, graph.etcd)
     waiting = parts_that_never_start(graph)
+    timed = [it for it in prediction.expected() if graph.by_id[it.part].kind is not PartKind.UNIT]
     return Outlook(
         prediction=prediction,
         cycles=find_cycles(graph),
         never=tuple(x.id for x in graph.parts if x.id in waiting and x.kind in SEEN),
-        path=critical_path(prediction.expected()),
+        path=critical_path(timed),
         failures=single_points_of_failure(graph, declared),
         pairs=shared_failure_domains(graph, declared),
     )

@@ -118,6 +118,7 @@ class PartKind(StrEnum):
     COMPOSE = "compose"
     SERVICE = "service"
     OUTSIDE = "outside"
+    UNIT = "unit"
 
 
 SEEN = (
@@ -132,12 +133,27 @@ class LinkKind(StrEnum):
 
     ``needs``: it cannot work without the other. ``after``: it starts later, whether or not the
     other started (a guest's ``startup`` order). ``wants``: it neither waits for the other nor fails
-    without it (``nofail``).
+    without it (``nofail``). ``uses``: it was seen to use the other, which alone predicts nothing.
     """
 
     NEEDS = "needs"
     AFTER = "after"
     WANTS = "wants"
+    USES = "uses"
+
+
+class Order(StrEnum):
+    """What is known about a service whose provider starts late, the worst first.
+
+    ``race``: it did not recover in a twin, and ``tested``: it did. ``ordered``: it waits.
+    """
+
+    RACE = "race"
+    ACCEPTED = "accepted"
+    UNKNOWN = "unknown"
+    UNORDERED = "unordered"
+    TESTED = "tested"
+    ORDERED = "ordered"
 
 
 class Part(Record):
@@ -167,7 +183,7 @@ class Link(Record):
     """A dependency: ``after`` starts ``delay_s`` seconds after ``before`` is up.
 
     ``why`` explains it to the user; ``evidence`` is the file and line, API path or inventory key
-    that it comes from.
+    that it comes from. Only a link of the kind ``uses`` has an ``order``.
     """
 
     before: str
@@ -176,6 +192,7 @@ class Link(Record):
     why: str
     evidence: tuple[str, ...]
     delay_s: float = 0.0
+    order: Order | None = None
 
 
 class Unknown(Record):
@@ -217,6 +234,11 @@ class BootGraph(Record):
     def waits(self) -> Mapping[str, tuple[Link, ...]]:
         """The hard dependencies and start-order links of each component, by its id."""
         return self._incoming_links({LinkKind.NEEDS, LinkKind.AFTER})
+
+    @cached_property
+    def uses(self) -> tuple[Link, ...]:
+        """The observed dependencies between services, the least protected first."""
+        return tuple(link for order in Order for link in self.links if link.order is order)
 
     def _incoming_links(self, kinds: set[LinkKind]) -> dict[str, tuple[Link, ...]]:
         found: dict[str, list[Link]] = {part.id: [] for part in self.parts}

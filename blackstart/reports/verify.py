@@ -26,6 +26,7 @@ from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
 from blackstart.model.finding import CAME_BACK, OPEN_FAULT, Decision, Finding
 from blackstart.model.printable import printable
+from blackstart.model.races import CHANGE_RACES, RACES
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.runtime.invocation import command_line, program_command
@@ -216,6 +217,7 @@ class Report:
     - ``upgrade``: labelled lines about an upgrade; ``after`` is true once it is done.
     - ``twins``: a line for each twin.
     - ``reboots``: the real reboots that this run has judged.
+    - ``clients``: a sentence for each service on another host that uses what goes down.
 
     The other fields are used to suggest the next command:
 
@@ -247,6 +249,7 @@ class Report:
     twin_booted: bool = False
     with_twin: str = ""
     reboots: tuple[ObservedBoot, ...] = ()
+    clients: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -316,7 +319,7 @@ def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
     if everything:
         return tuple(_build_lines(report, LineLimits(), [it for block in blocks for it in block]))
     # Losses are shown in full, so they cannot be made to fit.
-    has_losses = any(finding.path for finding in report.decision.blockers)
+    has_losses = any(finding.path or _is_race(finding) for finding in report.decision.blockers)
     left = 0
     for limits in ROOMS[:2] if has_losses else ROOMS:
         left = HEIGHT - sum(
@@ -330,6 +333,10 @@ def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
             details += block
             left -= needed
     return tuple(_build_lines(report, limits, details))
+
+
+def _is_race(finding: Finding) -> bool:
+    return finding.check in (RACES, CHANGE_RACES) and finding.verdict is Verdict.FAIL
 
 
 def count_screen_rows(text: str) -> int:
@@ -356,10 +363,12 @@ def _build_lines(
     wrong = (decision.blockers, decision.unseen, decision.warnings, decision.unread)
     blockers, unproven, warnings, minor = wrong if limits.rows is None else group_by_cause(wrong)
     listed = _FindingLines(report, limits)
-    lost = sum(finding.check == CAME_BACK for finding in decision.blockers)
+    lost = sum(finding.check == CAME_BACK or _is_race(finding) for finding in decision.blockers)
     most = limits.blockers and max(limits.blockers, lost)
     yield from listed.section("blocker", blockers, most, Verdict.FAIL)
     yield from _downtime_lines(report, limits, details)
+    if report.clients:
+        yield "affected", printable(_join_to_fit(report.clients, limits)), ""
     yield from listed.section("unproven", unproven, limits.unseen, Verdict.UNPROVEN)
     yield from listed.section("warning", warnings, limits.others, Verdict.UNPROVEN)
     yield from listed.section("unproven", minor, limits.others, Verdict.UNPROVEN, NOT_BLOCKING)
@@ -482,10 +491,12 @@ class _FindingLines:
                 number = numbers.get((item.key, item.problem), 0)
                 text, fix = f"#{number} {_title(item)}: {item.problem}", item.fix
             # The reason for a loss is at the end of its text.
-            is_loss = isinstance(item, Finding) and item.path is not None
+            is_loss = isinstance(item, Finding) and (item.path is not None or _is_race(item))
             limits = LineLimits() if is_loss else self.limits
             yield label, _truncate(remark + text, limits), _STYLES[verdict]
-            if fix:
+            if fix and isinstance(item, Finding) and _is_race(item) and verdict is Verdict.FAIL:
+                yield "", f"  fix: {fix}", ""
+            elif fix:
                 yield "", self._fix_line(fix, number, is_blocker=verdict is Verdict.FAIL), ""
             if isinstance(item, Finding):
                 yield from self._remarks(item, is_blocker=verdict is Verdict.FAIL)

@@ -22,6 +22,7 @@ from blackstart.model.finding import (
 )
 from blackstart.model.inventory import Inventory
 from blackstart.model.measurements import mask_measurements
+from blackstart.model.races import RACES, RaceTest, SurvivedDelays
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import Book
@@ -35,6 +36,7 @@ from blackstart.reports.findings.deficiency import (
     run_of_verify,
 )
 from blackstart.reports.findings.drill_losses import is_still_lost
+from blackstart.verification.races import result_for_record
 
 MAX_BOOTS = 100
 _COMPARING = ("came-back", "first-boot", "services-answer")
@@ -46,7 +48,8 @@ class Evidence:
     """What one run saw. ``at`` is when it began, and ``whole`` that all checks ran.
 
     ``observed`` are the hosts whose boot was compared with that of their stored state, and
-    ``accepted`` has each host's items whose loss the owner accepted in this run.
+    ``accepted`` has each host's items whose loss the owner accepted in this run. ``races`` has
+    the tests of unchanged hosts.
     """
 
     at: datetime
@@ -56,6 +59,7 @@ class Evidence:
     whole: bool = True
     observed: Collection[str] = ()
     accepted: Mapping[str, Collection[str]] = field(default_factory=dict)
+    races: Mapping[str, RaceTest] = field(default_factory=dict)
 
 
 def running_items(state: HostState) -> set[str]:
@@ -81,7 +85,13 @@ def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills:
     results |= run_of_verify(warnings, evidence.at).said
     findings = apply_runs(findings, [replace(run, said=results)])
     boots = {(boot.host, boot.boot_id): boot for boot in (*book.boots, *evidence.boots.values())}
+    survived = {
+        host: SurvivedDelays(at=evidence.at, services=test.cleared)
+        for host, test in evidence.races.items()
+        if (RACES, host) in results and (test.survived or test.confirmed)
+    }
     update = {
+        "survived": book.survived | survived,
         "findings": tuple(map(judge.close_if_disproved, findings)),
         "boots": tuple(boots.values())[-MAX_BOOTS:],
         "verified": max(evidence.at, book.verified or evidence.at),
@@ -138,6 +148,8 @@ class _Judge:
 
     def qualify(self, key: tuple[str, str], result: Said, earlier: Deficiency | None) -> Said:
         """Return a check's result, corrected for what has vanished since it last failed."""
+        if key[0] == RACES:
+            return self._qualify_races(key[1], result, earlier)
         if result.verdict is Verdict.UNPROVEN:
             return result
         state = self.evidence.states.get(key[1])
@@ -164,6 +176,12 @@ class _Judge:
             result = Said(Verdict.FAIL, earlier.problem, earlier.severity, earlier.details)
             update = {"vanished": True}
         return replace(result, details=result.details.model_copy(update=update))
+
+    def _qualify_races(self, host: str, result: Said, earlier: Deficiency | None) -> Said:
+        test = self.evidence.races.get(host, RaceTest(host=host))
+        result = result_for_record(test, result.details.results, earlier, self.evidence.at)
+        known = self._known_parts((RACES, host), result.details.results, earlier)
+        return replace(result, details=result.details.model_copy(update={"known": known}))
 
     def _missing_items(self, item: Deficiency) -> list[str]:
         """Return what ran when a check failed, is not known to run now, and was not accepted."""
@@ -237,8 +255,11 @@ class _Judge:
             )
 
     def close_if_disproved(self, item: Deficiency) -> Deficiency:
-        """Close the failure of a twin or a drill if a later boot of that host lost nothing."""
-        if item.closed is not None or item.seen >= self.evidence.at:
+        """Close the failure of a twin or a drill if a later boot of that host lost nothing.
+
+        That does not apply to a race, which most boots win.
+        """
+        if item.closed is not None or item.seen >= self.evidence.at or item.claim == RACES:
             return item
         details, host = item.details, item.target
         if self._is_reachable_again(item):

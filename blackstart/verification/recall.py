@@ -14,6 +14,7 @@ from blackstart.model.ages import format_age
 from blackstart.model.applicability import apply_not_applicable
 from blackstart.model.finding import CAME_BACK, OPEN_FAULT, Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
+from blackstart.model.races import RACES
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, ON_TWINS, VERIFY, Deficiency
 from blackstart.runtime.invocation import command_line, program_command
@@ -74,11 +75,13 @@ def _notes(item: Deficiency, inventory: Inventory, now: datetime, hosts: str) ->
         if item.source.partition("[")[0] in _REHEARSALS:
             again = command_line(f"{_REHEARSALS[item.source.partition('[')[0]]} {where}")
     elif item.results[0].is_of_twin:
-        method, again = "a twin", command_line(f"verify --twin --before reboot:{item.target}")
-        again = f"{program_command()} verify {hosts} --twin" if hosts else again
+        twin = "--twin --races" if item.claim == RACES else "--twin"
+        method, again = "a twin", command_line(f"verify {twin} --before reboot:{item.target}")
+        again = f"{program_command()} verify {hosts} {twin}" if hosts else again
     else:
         return (f"last seen {age}, and not shown to be fixed; to close it: {close}",)
-    return f"seen in {method} {age}; test it again: {again}", f"or close it: {close}"
+    what = "all races of this host" if len(item.details.races) > 1 else "it"
+    return f"seen in {method} {age}; test it again: {again}", f"or close {what}: {close}"
 
 
 def open_fault_findings(inventory: Inventory, drills: Path) -> Iterator[Finding]:

@@ -10,6 +10,7 @@ from typing import Any
 from blackstart.model.act import Act
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
+from blackstart.model.races import RaceTest
 from blackstart.verification.checks import Target
 
 
@@ -22,6 +23,7 @@ class Twins:
     document: dict[str, Any] = field(default_factory=dict)
     booted: bool = False
     screenshots: dict[str, Path] = field(default_factory=dict)
+    races: tuple[RaceTest, ...] = ()
 
     @property
     def booted_hosts(self) -> frozenset[str]:

@@ -14,6 +14,8 @@ from blackstart.forecast.collect import hosts_that_boot
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
 from blackstart.forecast.services import with_observed_services
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.startup.clients import clients_of
 from blackstart.model.act import CHANGE, UPGRADE, Act, parse_act
 from blackstart.model.applicability import apply_not_applicable
 from blackstart.model.census import with_census_additions
@@ -30,6 +32,7 @@ from blackstart.model.finding import (
 )
 from blackstart.model.guest_findings import reconcile_guest_findings
 from blackstart.model.inventory import Inventory
+from blackstart.model.races import RaceTest
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot, VerifyResult
 from blackstart.reports import verify
@@ -54,6 +57,7 @@ from blackstart.verification.maintenance import (
 )
 from blackstart.verification.named import Named
 from blackstart.verification.observation import ObservationRequest, Observations
+from blackstart.verification.races import as_stored, race_findings, with_blocking_races
 from blackstart.verification.record import SiteRecord
 from blackstart.verification.request import Twins, VerifyRequest
 from blackstart.verification.results import (
@@ -116,11 +120,12 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     observed = _observed_findings(request, read.observations)
     compared = (*observed, *upgrade.findings)
     asked = (*reconcile_guest_findings(asked, compared, inventory, is_discovered=bool(named)),)
-    every = (*deduplicate_findings(asked), *compared, *twins.findings)
+    races = (it for test in twins.races for it in race_findings(test, _states(read).get(test.host)))
+    every = (*deduplicate_findings(asked), *compared, *twins.findings, *races)
     found = _with_declarations(every, inventory, named, today, whole=not only_own)
     if request.keeps_state or named is None:
-        found = _add_to_record(request, record, found, read, began)
-    found = _with_remedies(found, request, upgrade)
+        found = _add_to_record(request, record, found, read, began, races=twins.races)
+    found = with_blocking_races(_with_remedies(found, request, upgrade), twins.races)
     # Like an upgrade, a change is followed by reboots, not by a cold start.
     operation = Act(kind=UPGRADE) if request.tries_change and act is None else act
     decision = decide(found, operation, inventory, today)
@@ -133,6 +138,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     boots = _boots_to_show(request, observe, read.observations)
     offers_twin = not (request.twin_arguments or request.engine or request.rebooted_node)
     expected = _with_observed_boots(read.expected, read.observations, act, inventory)
+    clients = _describe_clients(request, inventory, read)
     report = verify.Report(
         decision,
         findings,
@@ -155,19 +161,21 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
         with_twin=_twin_command(upgrade, act, request.before, request.after) if offers_twin else "",
         then=_next_step(request, upgrade, read.observations),
         reboots=boots,
+        clients=clients,
     )
     result = VerifyResult(
         act=decision.act,
         taken_at=now.replace(microsecond=0),
         began_at=began,
         decision=decision.word,
-        findings=findings,
+        findings=tuple(map(as_stored, findings)),
         twins=twins.document.get("twins", {}),
     )
     details = {
         **({"outage": expected.model_dump(mode="json")} if expected else {}),
         "changed_services": read.changed,
         "reboots": [it.model_dump(mode="json") for it in boots],
+        **({"clients": clients} if clients else {}),
         **twins.document,
         **({"hosts": named.typed} if named else {"inventory": report.inventory}),
     }
@@ -253,24 +261,41 @@ def _observed_findings(request: VerifyRequest, seen: Observations) -> list[Findi
     return findings
 
 
-def _add_to_record(
+def _states(read: CheckResults) -> dict[str, HostState]:
+    observed = {host: seen.state for host, seen in read.observations.hosts.items()}
+    return {host: reading.state for host, reading in read.hosts.items()} | observed
+
+
+def _describe_clients(
+    request: VerifyRequest, inventory: Inventory, read: CheckResults
+) -> tuple[str, ...]:
+    """Name the services on other hosts that use the node of ``--before reboot``."""
+    node = request.act.node if request.before and request.act else None
+    if node is None:
+        return ()
+    return tuple(client.describe(node) for client in clients_of({node}, inventory, _states(read)))
+
+
+def _add_to_record(  # noqa: PLR0913
     request: VerifyRequest,
     record: SiteRecord,
     found: list[Finding],
     read: CheckResults,
     began: datetime,
+    *,
+    races: Iterable[RaceTest],
 ) -> list[Finding]:
     """Record a run, except the findings of an upgrade or a change, which no later run closes."""
     hosts = read.observations.hosts
     evidence = Evidence(
         began,
         [it for it in found if not _is_of_one_run(it)],
-        {host: it.state for host, it in read.hosts.items()}
-        | {host: it.state for host, it in hosts.items()},
+        _states(read),
         {host: it.memory.boot for host, it in hosts.items() if it.memory.boot},
         whole=not request.only_own,
         observed=hosts.keys(),
         accepted={host: seen.accepted for host, seen in hosts.items()},
+        races={test.host: test for test in races if not test.is_of_change},
     )
     memories = {host: seen.memory for host, seen in hosts.items()}
     if request.planned_node:

@@ -21,8 +21,9 @@ HEADS = (
 GAP, MARGIN, TOP, BOTTOM = 0.58, 0.3, 1.0, 0.95
 ROW, BOX, LANE_HEAD, CYCLE_HEAD = 0.3, 0.235, 0.3, 0.62
 SERVED = frozenset({PartKind.DNS, PartKind.DHCP, PartKind.COMPOSE, PartKind.SERVICE})
-NOT_DRAWN = frozenset({PartKind.QUORUM, PartKind.LEASE})
-"""Components that all guests need. They are noted in the boxes, as lines would hide the rest."""
+NOT_DRAWN = frozenset({PartKind.QUORUM, PartKind.LEASE, PartKind.UNIT})
+"""Components whose lines would hide the rest. Quorum and leases are noted in the guests' boxes, and
+each observed dependency has a row of its own."""
 ELSEWHERE = "outside the inventory"
 
 
@@ -66,16 +67,21 @@ class Lane:
 
 @dataclass
 class Layout:
-    """The layout of the picture: boxes by component, lanes from the top, and the total height."""
+    """The layout of the picture: boxes by component, lanes from the top, and the total height.
+
+    ``uses`` has the vertical centre of each observed dependency's row.
+    """
 
     boxes: dict[str, Box] = field(default_factory=dict)
     lanes: list[Lane] = field(default_factory=list)
     height: float = 0.0
+    uses: dict[Link, float] = field(default_factory=dict)
 
     @property
     def columns(self) -> int:
         """The number of columns, without empty ones on the right."""
-        return max((box.column for box in self.boxes.values()), default=0) + 1
+        least = 3 if self.uses else 0
+        return max([least, *(box.column for box in self.boxes.values())]) + 1
 
     @property
     def width(self) -> float:
@@ -132,6 +138,10 @@ def layout(outlook: Outlook) -> Layout:
         cycles = tuple(x for x in outlook.cycles if graph.by_id[x.parts[0]].host == host)
         begins = y + LANE_HEAD + CYCLE_HEAD * len(cycles)
         rows = _place_lane_boxes(found, own, host, begins)
+        uses = [link for link in graph.uses if graph.by_id[link.after].host == host]
+        for row, link in enumerate(uses, rows + 1):  # a heading comes first
+            found.uses[link] = _row_centre(begins, row)
+        rows += len(uses) + 1 if uses else 0
         bottom = begins + rows * ROW + 0.1
         found.lanes.append(Lane(host, y, bottom, cycles))
         y = bottom + 0.12

@@ -17,13 +17,15 @@ from blackstart.forecast.expectation import Expectation
 from blackstart.graph.cycles import Cycle
 from blackstart.graph.failures import Shared
 from blackstart.graph.outlook import Outlook
-from blackstart.model.boot_graph import LinkKind, PartKind
+from blackstart.model.boot_graph import Link, LinkKind, Order, PartKind
+from blackstart.model.printable import printable
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.boot_graph.words import (
     count_problems,
     describe_cycle_effect,
     format_time_bound,
+    provider_title,
     title,
 )
 from blackstart.reports.text import join_first
@@ -64,6 +66,8 @@ def outlook_lines(
     for cycle in outlook.cycles:
         yield from _cycle_lines(outlook, cycle)
     yield from _never_starting_lines(outlook, most)
+    for link in outlook.races:
+        yield "race", printable(f"{outlook.graph.by_id[link.after].host}: {link.why}"), "bold red"
     unread = [
         "; fix: ".join(filter(None, (it.problem, it.fix))) for it in outlook.unreadable_reasons
     ]
@@ -84,6 +88,7 @@ def outlook_lines(
     for pair in outlook.pairs:
         style = "" if pair.starts and not pair.domains else "bold yellow"
         yield "group", _describe_redundant_group(outlook, pair), style
+    yield from ((*line, "") for line in _observed_lines(outlook, most))
     yield "times", _describe_source_of_times(outlook), ""
     if expected is not None:
         for label, text in forecast.lines(expected, everything=most is None):
@@ -113,6 +118,23 @@ def _never_starting_lines(outlook: Outlook, most: int | None) -> Iterator[Line]:
     if outlook.never:
         names = join_first([_part_title(outlook, part) for part in outlook.never], most)
         yield "never", f"would not start: {names}", "bold red"
+
+
+def _observed_lines(outlook: Outlook, most: int | None) -> Iterator[tuple[str, str]]:
+    """Yield the observed dependencies that are not open races, labelled with their order."""
+    for order in Order:
+        if order is not Order.RACE:
+            links = (link for link in outlook.graph.uses if link.order is order)
+            yield from _limit_lines(order, [_describe_use(outlook, link) for link in links], most)
+    texts = [f"what the services on {host} use: {why}" for host, why in outlook.unobserved.items()]
+    yield from _limit_lines("not read", [*map(printable, texts)], most)
+
+
+def _describe_use(outlook: Outlook, link: Link) -> str:
+    consumer, provider = outlook.graph.by_id[link.after], outlook.graph.by_id[link.before]
+    text = f"{title(consumer)} uses {provider_title(provider, consumer)} ({link.why})"
+    needs_evidence = link.order in (Order.TESTED, Order.UNKNOWN)
+    return printable(f"{text}; {link.evidence[0]}" if needs_evidence else text)
 
 
 def _stage_lines(outlook: Outlook) -> Iterator[tuple[str, str]]:
@@ -184,6 +206,8 @@ def _describe_source_of_times(outlook: Outlook) -> str:
 def _suggest_next_step(outlook: Outlook, inventory: str) -> str:
     """Return the suggested next step, with a command that works with or without a checkout."""
     file = shlex.quote(inventory)
+    if outlook.races and not (outlook.cycles or outlook.never):
+        return f"to see the fixes, run: {program_command()} verify --inventory {file}"
     if outlook.verdict is Verdict.FAIL:
         return "fix the problems above and run this command again; --svg OUT draws the graph"
     if outlook.verdict is Verdict.UNPROVEN:
@@ -219,6 +243,7 @@ def outlook_as_json(outlook: Outlook) -> Mapping[str, Any]:
             for cycle in outlook.cycles
         ],
         "never": outlook.never,
+        "unobserved": outlook.unobserved,
         **outlook.graph.model_dump(mode="json", include={"parts", "links", "unknown"}),
         "stages": [stage.model_dump(mode="json") for stage in outlook.prediction.stages()],
         "critical_path": [item.model_dump(mode="json") for item in outlook.path],

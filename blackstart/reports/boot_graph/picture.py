@@ -18,7 +18,7 @@ from matplotlib.path import Path as Way
 
 from blackstart.graph.cycles import parts_that_never_start
 from blackstart.graph.outlook import Outlook
-from blackstart.model.boot_graph import BootGraph, LinkKind, Part, PartKind
+from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Order, Part, PartKind
 from blackstart.model.boot_schedule import Expected
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
@@ -28,6 +28,7 @@ from blackstart.reports.boot_graph.layout import (
     HEADS,
     LANE_HEAD,
     MARGIN,
+    ROW,
     SERVED,
     TOP,
     WIDTHS,
@@ -43,6 +44,7 @@ from blackstart.reports.boot_graph.words import (
     count_problems,
     describe_cycle_effect,
     format_time_bound,
+    provider_title,
     title,
 )
 from blackstart.ui import style
@@ -132,7 +134,43 @@ def figure_of(outlook: Outlook) -> Figure:
     marks = box_labels_and_highlights(outlook)
     for box in found.boxes.values():
         _draw_box(axes, box, marks)
+    for lane in found.lanes:
+        rows = {link: y for link, y in found.uses.items() if lane.top < y < lane.bottom}
+        _draw_uses(axes, outlook.graph, rows)
     return figure
+
+
+def _draw_uses(axes: Axes, graph: BootGraph, rows: Mapping[Link, float]) -> None:
+    """Draw a lane's observed dependencies: in each row the order, the provider and its user."""
+    if not rows:
+        return
+    top = min(rows.values()) - 0.7 * ROW
+    for column, head in enumerate(("observed", "provider", "used by"), 1):
+        axes.text(column_left_edge(column), top, head, fontsize=SIZE, color=style.FAINT)
+    for link, y in rows.items():
+        provider, consumer = graph.by_id[link.before], graph.by_id[link.after]
+        left, right, is_race = (
+            Box(provider, 2, y, ""),
+            Box(consumer, 3, y, ""),
+            link.order is Order.RACE,
+        )
+        labels = {
+            provider.id: provider_title(provider, consumer),
+            consumer.id: title(consumer) if consumer.guest else consumer.label,
+        }
+        marks = Marks(labels, {}, frozenset(), frozenset(), frozenset())
+        _draw_box(axes, left, marks)
+        _draw_box(axes, right, marks)
+        points = (left.right, y), (right.left, y)
+        _draw_line(axes, Line(points, link.kind, cycle=False, back=link.order is not Order.ORDERED))
+        axes.text(
+            *(column_left_edge(1), y),
+            f"✗ {link.order}" if is_race else str(link.order),
+            fontsize=SIZE,
+            fontweight="bold" if is_race else "normal",
+            color=style.DOWN if is_race else style.INK,
+            va="center",
+        )
 
 
 def _draw_title_and_legend(axes: Axes, outlook: Outlook, found: Layout) -> None:

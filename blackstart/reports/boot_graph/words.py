@@ -13,6 +13,7 @@ _TITLES = {
     PartKind.POWER: "power",
     PartKind.NODE: "{label}",
     PartKind.MOUNT: "{label} on {on}",
+    PartKind.UNIT: "{label} on {on}",
     PartKind.QUORUM: "{label}",
     PartKind.BOOT: "{on} {label}",
     PartKind.STORE: "storage {label} on {on}",
@@ -26,8 +27,14 @@ _TITLES = {
 def title(part: Part) -> str:
     """Return a component's display name: ``/mnt/nas on pve1``, ``start of maas``, ``dns/maas``."""
     words = _TITLES.get(part.kind, "{kind}/{label}")
-    on = part.guest if part.kind is PartKind.MOUNT and part.guest else part.host
+    on = part.guest if part.kind in (PartKind.MOUNT, PartKind.UNIT) and part.guest else part.host
     return words.format(kind=part.kind, label=part.label, on=on)
+
+
+def provider_title(provider: Part, consumer: Part) -> str:
+    """Return a provider's display name, without its machine if that is the consumer's."""
+    is_local = (provider.host, provider.guest) == (consumer.host, consumer.guest)
+    return provider.label if is_local else title(provider)
 
 
 def format_time_bound(item: Expected) -> str:
@@ -46,6 +53,7 @@ def count_problems(outlook: Outlook) -> list[str]:
     """Return a phrase with a count for each kind of problem that the boot graph has."""
     counts = (
         (outlook.cycles, count(len(outlook.cycles), "cycle")),
+        (outlook.races, count(len(outlook.races), "race")),
         (outlook.never, f"{len(outlook.never)} would not start"),
         (outlook.graph.unknown, f"{len(outlook.graph.unknown)} could not be read"),
     )

@@ -16,6 +16,7 @@ from blackstart.errors import JournalError, UsageError
 from blackstart.loader.stored import load_record
 from blackstart.model.finding import CAME_BACK
 from blackstart.model.observed import Record
+from blackstart.model.races import SurvivedDelays
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.pace import paced
 from blackstart.reports.drill.summary import stored_summary
@@ -34,9 +35,9 @@ from blackstart.reports.findings.deficiency import (
 from blackstart.reports.findings.drill_losses import began_without_lost_items, with_lost_services
 from blackstart.safety.private import private_directory, private_file, write_private
 
-FORMAT = 3
+FORMAT = 4
 """Format 1 has no ``boots``, and its findings have no ``details``. In format 2, boots have no
-``coverage``, and results no ``origin``, ``path`` or ``services``."""
+``coverage``, and results no ``origin``, ``path`` or ``services``. Format 3 has no races."""
 WAIT_S, LOOK_S = paced(10.0), 0.05
 """How long a writer waits for the lock, and how often it retries."""
 
@@ -46,6 +47,7 @@ class Book(Record):
 
     ``drills`` are the drills whose results are already included, and ``verified`` is when
     ``verify`` last ran. ``boots`` are the latest reboots that it observed, the oldest first.
+    ``survived`` has the passes of each host's latest test for races.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
@@ -54,6 +56,7 @@ class Book(Record):
     drills: tuple[str, ...] = ()
     findings: tuple[Deficiency, ...] = ()
     boots: tuple[ObservedBoot, ...] = ()
+    survived: dict[str, SurvivedDelays] = Field(default_factory=dict)
 
     @property
     def open_findings(self) -> tuple[Deficiency, ...]:

@@ -19,6 +19,7 @@ from blackstart.model.applicability import not_applicable_reasons
 from blackstart.model.finding import LEFT_STOPPED, Breaks, Finding, Origin, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
+from blackstart.model.races import Race
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.earlier import fault_took_effect
@@ -58,6 +59,7 @@ class Details(Record):
         drill: The latest drill in which it failed, with that drill's ``fault`` and ``targets``.
         options: The arguments that add its failed testinfra suites to that drill.
         services: The units and containers that its host lost in that drill.
+        races: The boot races that the ``results`` are about.
     """
 
     results: tuple[Finding, ...] = ()
@@ -69,6 +71,7 @@ class Details(Record):
     targets: tuple[str, ...] = ()
     options: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
+    races: tuple[Race, ...] = ()
 
 
 class Deficiency(Record):

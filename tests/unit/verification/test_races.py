@@ -1,0 +1,138 @@
+"""The life of a confirmed boot race in the site's record."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from blackstart.cli.graph import with_recorded_races
+from blackstart.graph.observed import ObservedServices
+from blackstart.loader.inventory import load
+from blackstart.model.act import parse_act
+from blackstart.model.races import RACES, ConfirmedRace, Race, RaceTest
+from blackstart.reports.findings.book import findings_file, read
+from blackstart.runtime.directories import DRILLS
+from blackstart.verification.status import read_site_status
+from tests.unit.verification.home import NGINX, PHOTOS
+
+REDIS = "redis.service"
+REBOOT, COLD_START = "verify --before reboot:nas", "verify --before cold-start"
+
+
+def run_races(home, *lost, survived=(), command=REBOOT, named=False, **fields):
+    races = (Race(consumer=name, provider=REDIS, delay_s=45, margin_s=4) for name in lost)
+    confirmed = tuple(ConfirmedRace(race=race, fix="on nas: order them") for race in races)
+    test = RaceTest(host="nas", confirmed=confirmed, survived={REDIS: survived}, **fields)
+    twins = replace(home.boot_twins(options=True), races=(test,))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("blackstart.cli.verify.boot_twins", lambda *_: twins)
+        return home.run(f"{command} --twin", named=named)
+
+
+def book():
+    return read(findings_file(DRILLS, "rack"))
+
+
+def open_races():
+    return sorted(race.consumer for item in book().open_findings for race in item.details.races)
+
+
+def test_race_blocks_its_own_run_and_then_only_a_cold_start(home):
+    result = run_races(home, PHOTOS)
+    assert result.exit_code == 1
+    assert (
+        "photos.service does not recover if redis.service starts 45 s late; "
+        "in the last real boot, redis.service was ready 4 s before it"
+    ) in " ".join(result.output.split())
+    status = read_site_status(load(home.file), DRILLS)
+    assert status.decide(parse_act("reboot:nas", status.inventory)).word == "go"
+    assert len(status.decide().blockers) == 1
+    reboot = home.run(REBOOT)
+    assert reboot.exit_code == 0
+    assert "1 warning" in reboot.output
+    assert "--twin --races" in reboot.output
+    assert home.run(COLD_START).exit_code == 1
+
+
+def test_lucky_boot_plain_twin_and_drill_leave_a_race_open(home):
+    run_races(home, PHOTOS)
+    home.reboot(clean=False)
+    assert home.run("verify --after reboot:nas").exit_code == 0
+    assert home.run(f"{REBOOT} --twin").exit_code == 0
+    assert home.drill() == []
+    assert home.run(COLD_START).exit_code == 1
+    assert open_races() == [PHOTOS]
+
+
+@pytest.mark.parametrize(
+    ("lost", "fields", "remaining"),
+    [
+        ((), {"survived": (NGINX, PHOTOS)}, []),
+        ((), {"survived": (NGINX, PHOTOS), "unproven": ("DNS was not late",)}, []),
+        ((), {"survived": (NGINX,)}, [PHOTOS]),
+        ((), {}, [NGINX, PHOTOS]),
+        ((NGINX,), {}, [NGINX, PHOTOS]),
+        ((NGINX,), {"survived": (NGINX, PHOTOS)}, [NGINX]),
+        ((), {"survived": (NGINX, PHOTOS), "is_of_change": True}, [NGINX, PHOTOS]),
+    ],
+)
+def test_later_test_closes_only_the_pairs_that_recovered(home, lost, fields, remaining):
+    run_races(home, NGINX, PHOTOS)
+    run_races(home, *lost, **fields)
+    assert open_races() == remaining
+    assert home.run(COLD_START).output.count("does not recover") == len(remaining)
+
+
+def test_race_of_a_changed_twin_is_not_recorded(home):
+    assert run_races(home, PHOTOS, survived=(NGINX,), is_of_change=True).exit_code == 1
+    assert (open_races(), book().survived) == ([], {})
+
+
+def test_incomplete_test_is_unproven(home):
+    assert run_races(home, unproven=("Redis was not late",)).exit_code == 3
+
+
+def test_acceptance_covers_only_its_pair(home):
+    entry = {"check": RACES, "target": "nas", "reason": "known", "until": "2999-01-01"}
+    home.declare(accept=[entry | {"item": f"{PHOTOS} before {REDIS}"}])
+    assert run_races(home, PHOTOS).exit_code == 0
+    assert home.run(COLD_START).exit_code == 0
+    assert run_races(home, PHOTOS, NGINX).exit_code == 1
+    graph = with_recorded_races(ObservedServices({}), book(), load(home.file))
+    assert [race.consumer for _, race in graph.accepted] == [PHOTOS]
+    assert len(graph.races) == 2
+
+
+def test_owner_closes_a_race_with_the_printed_command(home):
+    run_races(home, PHOTOS)
+    home.close_as_printed(home.run(COLD_START).output)
+    assert set(home.views().values()) == {"go"}
+    assert home.run(COLD_START).exit_code == 0
+
+
+def test_watch_and_status_page_follow_a_race(home):
+    home.watch()
+    run_races(home, PHOTOS)
+    assert "photos.service does not recover" in home.watch()
+    assert home.watch() == ""
+    assert set(home.views().values()) == {"no-go"}
+    run_races(home, survived=(PHOTOS,))
+    assert "The result is GO" in home.watch()
+    assert set(home.views().values()) == {"go"}
+
+
+def test_host_without_an_inventory_shares_its_races_with_its_site(home):
+    named = {"command": "verify root@nas", "named": True}
+    assert run_races(home, PHOTOS, **named).exit_code == 1
+    assert "verify root@nas --twin --races" in home.run("verify root@nas", named=True).output
+    assert home.run(COLD_START).exit_code == 1
+    assert run_races(home, survived=(PHOTOS,), **named).exit_code == 0
+    assert home.run(COLD_START).exit_code == 0
+
+
+def test_record_of_format_3_gains_races(home):
+    file = findings_file(DRILLS, "rack")
+    file.parent.mkdir(parents=True)
+    file.write_text(json.dumps({"format": 3, "site": "rack"}))
+    run_races(home, PHOTOS, survived=(NGINX, PHOTOS))
+    assert (book().format, book().survived["nas"].services) == (4, {REDIS: (NGINX,)})
