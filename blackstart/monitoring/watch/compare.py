@@ -10,6 +10,7 @@ from types import MappingProxyType
 from blackstart.model.finding import CAME_BACK, Finding, Severity
 from blackstart.model.inventory import Acceptance
 from blackstart.model.measurements import mask_measurements
+from blackstart.model.races import RACES
 from blackstart.model.verdict import Verdict
 from blackstart.reports.findings.deficiency import OWNER, VERIFY
 
@@ -76,6 +77,7 @@ def compare_findings(
         elif (
             any(it.not_applicable is None for it in same_key)
             or closed_by.get(old.key, VERIFY) != VERIFY
+            or (old.check == RACES and old.key in closed_by)
         ):
             result.fixed.append(old)
         else:
@@ -102,7 +104,7 @@ def _signature(finding: Finding) -> tuple[str, ...]:
     for an unproven result varies from run to run (timed out, refused) and is ignored.
     """
     text = mask_measurements(finding.problem) if finding.verdict is Verdict.FAIL else ""
-    if finding.check == CAME_BACK and finding.items:  # its text quotes the latest log line
+    if finding.check in (CAME_BACK, RACES) and finding.items:  # its text has the latest details
         text = " ".join(finding.items)
     return *finding.key, finding.verdict, finding.severity, text
 
