@@ -154,8 +154,13 @@ def connect(
             ups=_create_rack_ups(inventory, references),
             host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
             poll_s=POLL_S,
-            state_readers=host_readers(inventory, runner, enters_declared=purpose == "checks"),
-            guest_readers=guest_readers(inventory, runner),
+            state_readers=host_readers(
+                inventory,
+                runner,
+                enters_declared=purpose == "checks",
+                is_brief=purpose == "drills",
+            ),
+            guest_readers=guest_readers(inventory, runner, is_brief=purpose == "drills"),
             census=census,
         )
 

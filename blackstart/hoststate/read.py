@@ -23,7 +23,8 @@ from blackstart.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.hoststate.subjects.answers import is_comparable
 from blackstart.hoststate.subjects.custom import custom_subject
 from blackstart.hoststate.subjects.firewall import blocked_ports
-from blackstart.hoststate.subjects.previous_boot import killed_section
+from blackstart.hoststate.subjects.previous_boot import EDITED, killed_section
+from blackstart.hoststate.subjects.units import section_without_idle_units
 from blackstart.model.comparing import Comparing
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.pace import paced
@@ -107,6 +108,8 @@ class StateReader:
         outside: The way to the host's ports from this computer, if there is a direct one.
         slowness: A factor for the timeouts of requests, for an emulated machine.
         has_python: False if the host is known to lack Python, so that the agent is not sent.
+        is_brief: Omit what a drill's comparison does not use: the details of idle units, and the
+            edited files in any state but a baseline.
     """
 
     runner: CommandRunner
@@ -116,6 +119,7 @@ class StateReader:
     outside: Outside | None = None
     slowness: float = 1.0
     has_python: bool = True
+    is_brief: bool = False
     _refused: dict[str, Exchange] = field(default_factory=dict)
     _locked: set[str] = field(default_factory=set)
     _agent: remote.Agent = field(default_factory=remote.Agent)
@@ -163,7 +167,7 @@ class StateReader:
     def _read(
         self, baseline: HostState | None, earlier: HostState | None, held: Mapping[str, Exchange]
     ) -> HostState:
-        state = self._run_script(baseline)
+        state = self._run_script(baseline, earlier)
         deep = [it for it in SUBJECTS if it.name in self.parts and not it.sections]
         if not deep:
             return state
@@ -192,17 +196,22 @@ class StateReader:
         self._latest = with_history(state, previous, is_second_read=is_second_read)
         return self._latest
 
-    def _run_script(self, baseline: HostState | None) -> HostState:
+    def _run_script(self, baseline: HostState | None, earlier: HostState | None) -> HostState:
         custom = {
             name: custom_subject(name, script)
             for name, script in load_custom_scripts(self.options).items()
         }
         subjects = [it for it in SUBJECTS if it.name in self.parts and it.sections]
+        is_second_read = baseline is None and earlier is not None
+        if self.is_brief and not is_second_read:
+            subjects = [subject for subject in subjects if subject is not EDITED]
         wanted = [_CLOCK, *(it for own in (*subjects, *custom.values()) for it in own.sections)]
+        adapted = {}
         if baseline is not None and baseline.taken_at:
-            wanted = [
-                killed_section(baseline.taken_at) if it.name == "killed" else it for it in wanted
-            ]
+            adapted["killed"] = killed_section(baseline.taken_at)
+        if self.is_brief:
+            adapted["units"] = section_without_idle_units(earlier.units.value if earlier else None)
+        wanted = [adapted.get(section.name, section) for section in wanted]
         output = _split(wanted, _run(self.runner, self.host, wanted))
         clock = "".join(output.sections["clock"].lines)
         return HostState(

@@ -89,6 +89,7 @@ def host_readers(
     parts: Collection[str] = RUNNING,
     *,
     enters_declared: bool = False,
+    is_brief: bool = False,
 ) -> dict[str, HostReader]:
     """Return a reader for each host with a login, which also reads that host's guests.
 
@@ -97,17 +98,30 @@ def host_readers(
     readers = {}
     for host in hosts_with_login(inventory):
         readers[host] = reader = reader_for(inventory, runner, host, parts)
-        reader.guests = HypervisorReader(runner, GuestScope(inventory, host, enters_declared))
+        reader.is_brief = is_brief
+        scope = GuestScope(inventory, host, enters_declared)
+        reader.guests = HypervisorReader(runner, scope, is_brief)
     return readers
 
 
 def guest_readers(
-    inventory: Inventory, runner: CommandRunner, parts: Collection[str] = RUNNING
+    inventory: Inventory,
+    runner: CommandRunner,
+    parts: Collection[str] = RUNNING,
+    *,
+    is_brief: bool = False,
 ) -> dict[str, GuestReader]:
     """Return a reader for each declared guest that should be running and has no ssh login."""
     inside, logins = HypervisorRunner(inventory, runner), hosts_with_login(inventory)
     return {
-        name: GuestReader(inside, name, inventory.compare, parts, _outside(inventory, name))
+        name: GuestReader(
+            inside,
+            name,
+            inventory.compare,
+            parts,
+            _outside(inventory, name),
+            is_brief=is_brief,
+        )
         for name, guest in inventory.guests.items()
         if guest.running and name not in logins and not is_undeclared(guest)
     }

@@ -72,9 +72,11 @@ def _units(triggered: dict[str, str]) -> Iterator[tuple[str, Job]]:
     if not triggered:
         return
     command = ["systemctl", "show", f"--property={','.join(_PROPERTIES)}", "--"]
-    done = subprocess.run([*command, *triggered.values()], capture_output=True, check=True)
-    for trigger, shown in zip(triggered, done.stdout.decode(errors="replace").split("\n\n")):
-        if (job := job_of_unit(shown)).needs:
+    services = [*dict.fromkeys(triggered.values())]
+    done = subprocess.run([*command, *services], capture_output=True, check=True)
+    shown = dict(zip(services, done.stdout.decode(errors="replace").split("\n\n")))
+    for trigger, service in triggered.items():
+        if (job := job_of_unit(shown.get(service, ""))).needs:
             yield trigger, job
 
 

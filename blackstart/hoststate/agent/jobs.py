@@ -16,7 +16,7 @@ from typing import Any
 Json = dict[str, Any]
 Job = Callable[[], Json]
 AT_ONCE = 12
-STALL_S = 0.03
+STALL_S, LONGEST_STALL_S = 0.03, 0.5
 TIMED_OUT = "timed out"
 
 
@@ -30,13 +30,16 @@ def run_jobs(jobs: Mapping[str, Job], timeout_s: float) -> dict[str, Json]:
     results: dict[str, Json] = {}
     busy: dict[int, _Worker] = {}
     is_stalled = False
+    # On a slow processor, every job takes longer than STALL_S, and so does each wake-up.
+    stall_s = max(STALL_S, min(time.process_time() / 10, LONGEST_STALL_S))
     while waiting or busy:
-        if waiting and len(busy) < (AT_ONCE if is_stalled else 2):
+        if waiting and len(busy) < (AT_ONCE if is_stalled else 1):
             worker = _Worker(jobs)
             worker.assign(waiting.pop(), timeout_s)
             busy[worker.channel.fileno()] = worker
-        ready = select.select([*busy], [], [], STALL_S)[0]
-        is_stalled = not ready
+        left_s = max(min(worker.deadline for worker in busy.values()) - time.monotonic(), 0)
+        ready = select.select([*busy], [], [], min(stall_s, left_s) if waiting else left_s)[0]
+        is_stalled = not ready and not any(worker.is_computing() for worker in busy.values())
         for number, worker in [*busy.items()]:
             if number in ready:
                 results[worker.job], is_usable = worker.receive()
@@ -70,6 +73,10 @@ class _Worker:
         """Start a job."""
         self.job, self.deadline = job, time.monotonic() + timeout_s
         self.channel.sendall(json.dumps(job).encode() + b"\n")
+
+    def is_computing(self) -> bool:
+        """Return whether the process is using or awaiting a processor."""
+        return read_text(f"/proc/{self._pid}/stat").rpartition(") ")[2].startswith("R")
 
     def receive(self) -> tuple[Json, bool]:
         """Return the job's result, and whether the worker can run another one."""

@@ -53,6 +53,7 @@ class HypervisorReader:
 
     runner: CommandRunner
     scope: GuestScope
+    is_brief: bool = False
     _agent: remote.Agent = field(default_factory=partial(remote.Agent, PROBE))
     _readers: dict[str, StateReader] = field(default_factory=dict)
     _suspects: dict[str, Guest] = field(default_factory=dict)
@@ -164,6 +165,7 @@ class HypervisorReader:
         runner = guest_runner(self.runner, self.scope.node, guest)
         reader = StateReader(runner, guest.id, self.scope.inventory.compare, _INNER_PARTS)
         reader.has_python = identify(runner, guest.id)
+        reader.is_brief = self.is_brief
         if guest.key in self._earlier:
             reader.hold_refusals(self._earlier[guest.key])
         self._readers[guest.key] = reader

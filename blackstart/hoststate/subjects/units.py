@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import (
+    Section,
     ShellFile,
     only_if_path_exists,
     shell_section,
@@ -314,6 +315,8 @@ def _add_ages(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> 
             continue
         if not should_stay_active(name, old) or (name in scheduled and was.file not in _ENABLED):
             continue
+        if name == "ssh.service" and name in after.triggers and was.file not in _ENABLED:
+            continue  # this read's own login may have started it
         now = _find_renamed_unit(name, old, after.units)
         was_unsteady = _is_looping(was) or _restarts_by_habit(comparison, was)
         if now and now.sub == "running" and now.age_s is not None and not was_unsteady:
@@ -416,19 +419,32 @@ def _count_lasting(units: Units) -> int:
     )
 
 
+def _units_section(selection: str = "") -> Section:
+    script = _SH("units", NO_SYSTEMD=NO_SYSTEMD) + selection + _SH("show", PROPERTIES=_PROPERTIES)
+    return shell_section("units", 60, script, source="systemctl show")
+
+
+def section_without_idle_units(earlier: Units | None) -> Section:
+    """Return a section that prints only the name and the state of most inactive units.
+
+    It keeps the details that a comparison with ``earlier`` uses: those of the units that were not
+    inactive then, and of the units that are related to these.
+    """
+    wanted = {
+        related
+        for name, unit in (earlier.units if earlier else {}).items()
+        if unit.active != "inactive"
+        for related in (name, *unit.wanted_by, *unit.requires)
+    }
+    return _units_section(_SH("omit_idle", WANTED=shlex.quote(f" {' '.join(sorted(wanted))} ")))
+
+
 UNITS = Subject(
     "units",
     "units",
     _compare_system_units,
     lambda output: _parse_units(output.lines("units")),
-    (
-        shell_section(
-            "units",
-            60,
-            _SH("units", PROPERTIES=_PROPERTIES, NO_SYSTEMD=NO_SYSTEMD),
-            source="systemctl show",
-        ),
-    ),
+    (_units_section(),),
     counts=("unit", _count_lasting),
     category=Category.UNITS,
 )

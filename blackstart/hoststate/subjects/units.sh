@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2015 # any failed test skips the user
+# shellcheck disable=SC2086 # the listing is split on purpose
 
 #: units
 [ -d /run/systemd/system ] || { echo 'unknown the system @NO_SYSTEMD@'; exit 0; }
@@ -15,8 +16,32 @@ done
 echo
 systemctl show -p SystemState -p UserspaceTimestamp -p UserspaceTimestampMonotonic || exit
 echo
-exec systemctl show --all -p @PROPERTIES@ -- '*.service' '*.socket' '*.timer' '*.path' '*.mount' \
-    '*.automount' default.target
+set -- '*.service' '*.socket' '*.timer' '*.path' '*.mount' '*.automount'
+
+#: omit_idle
+# For each unit that is shown, systemd computes hundreds of properties. A listing costs little.
+listing=$(systemctl list-units --all --full --plain --no-legend -- "$@") || exit
+wanted=@WANTED@ names=''
+set -f; IFS='
+'
+for line in $listing; do
+    IFS=' '
+    set -- $line
+    case $1 in *.*) ;; *) shift ;; esac
+    case $3:$1 in
+        inactive:*) case $wanted in *" $1 "*) ;; *) false ;; esac ;;
+        # The mounts of the kernel and of containers are compared only if they are configured.
+        active:proc-*.mount | active:sys-*.mount | active:run-*netns-*.mount | \
+            active:run-systemd-*.mount | active:run-credentials-*.mount | active:*-overlay*-merged.mount)
+            [ -e "/run/systemd/generator/$1" ] || [ -e "/etc/systemd/system/$1" ] ||
+                [ -e "/usr/lib/systemd/system/$1" ] ;;
+    esac && names="$names $1" ||
+        printf 'Id=%s\nLoadState=%s\nActiveState=%s\nSubState=%s\n\n' "$1" "$2" "$3" "$4"
+done
+set -- $names
+
+#: show
+exec systemctl show --all -p @PROPERTIES@ -- "$@" default.target
 
 #: user_units
 # Only a lingering user's services start at boot. setpriv, unlike runuser, opens no session.

@@ -149,6 +149,19 @@ def test_symlinks_below_an_automount_point_are_not_followed(tmp_path):
     assert (resolve(path, []), resolve(path, automount)) == ("/elsewhere", path)
 
 
+@pytest.mark.parametrize(("work", "workers"), [("sum(range(10**7))", 1), ("time.sleep(2)", 2)])
+def test_agent_adds_a_worker_for_a_job_that_waits_but_not_for_one_that_computes(work, workers):
+    jobs = 'sys.modules["blackstart.hoststate.agent.jobs"]'
+    job = f'lambda: {{"work": {work}, "pid": __import__("os").getpid()}}'
+    call = f'{jobs}.run_jobs(dict.fromkeys("ab", {job}), 60)'
+    code = remote._BOOTSTRAP.replace("module.read(json.loads(sys.stdin.readline()))", call)
+    output = subprocess.check_output(
+        [sys.executable, "-ISc", code], input=remote._sources().encode()
+    )
+    results = json.loads(output.partition(b" ")[2])
+    assert len({result["pid"] for result in results.values()}) == workers
+
+
 def test_agent_reuses_worker_processes_and_a_crashed_job_does_not_affect_other_jobs():
     jobs = 'sys.modules["blackstart.hoststate.agent.jobs"]'
     many = '{str(it): lambda: {"pid": __import__("os").getpid()} for it in range(50)}'

@@ -127,3 +127,16 @@ def test_fix_enables_the_disabled_unit_that_would_have_started_the_lost_unit():
     before = Units(state="running", units={"db.service": parent, "db@main.service": child})
     (loss,) = compare(state(units=before), state(units=Units(state="running", units={}))).lost
     assert (loss.fix, loss.final) == ("systemctl enable --now -- db.service", True)
+
+
+@pytest.mark.parametrize(
+    ("name", "file", "is_awaited"),
+    [("ssh", "disabled", False), ("ssh", "enabled", True), ("cups", "disabled", True)],
+)
+def test_sshd_that_the_login_itself_starts_has_no_hold_time(name, file, is_awaited):
+    units = {
+        f"{name}.service": Unit(active="active", sub="running", file=file, age_s=1),
+        f"{name}.socket": Unit(active="active", sub="running", triggers=(f"{name}.service",)),
+    }
+    running = state(units=Units(state="running", units=units))
+    assert bool(compare(running, running).ages) is is_awaited
