@@ -96,6 +96,7 @@ class Run:
         self._injecting = False
         self._errors: list[BaseException] = []
         self._missing: tuple[str, ...] = ()
+        self._stopped_guests: tuple[str, ...] = ()
         self._fault_context = ExitStack()
         self._consoles = Consoles(site, log, clock.inner)
 
@@ -396,6 +397,8 @@ class Run:
             for item in subjects_of(self._site.inventory)
             if item.name.startswith(("node/", "guest/"))
         }
+        # Their hypervisor has finished starting guests, so the rest of their budget cannot help.
+        deadlines |= dict.fromkeys(self._stopped_guests, counted_from)
         try:
             with self._clock.watching_abort_conditions(self._halted):
                 judging.wait_for_hosts(self._states, deadlines)
@@ -476,7 +479,7 @@ class Run:
             )
             ended = wait.run(max(left, 0.0))
             self._log.write("recover.end", missing=ended.missing, lost=dict(ended.lost))
-            self._missing = ended.missing
+            self._missing, self._stopped_guests = ended.missing, tuple(ended.lost)
             for reason in ended.lost.values():
                 self._log.note(reason)
 

@@ -202,6 +202,8 @@ dnsmasq pings an address for 3 s before it offers it, and tries another one if t
 (dhcp.c, PING_WAIT). A failover partner of ISC dhcpd leaves the first 3 s to the other server
 (``load balance max seconds``), and then pings for one more.
 """
+LISTEN_S = 5.0 + paced(3.0)
+"""How long to listen for all offers. A slow computer does not lengthen the servers' own delays."""
 
 _OWN_MAC = re.compile(r"[0-9a-f][26ae](:[0-9a-f]{2}){5}")
 
@@ -449,7 +451,7 @@ class DhcpLeases:
 class DhcpOffers:
     """The ``OfferLook`` implementation, based on ``DhcpClient``."""
 
-    def __init__(self, *, window_s: float = OFFER_S, wire: Callable[[str], Wire] = Wire) -> None:
+    def __init__(self, *, window_s: float = LISTEN_S, wire: Callable[[str], Wire] = Wire) -> None:
         """Set how long to listen; the whole window is always used, to catch a second server."""
         self._window_s = window_s
         self._wire = wire
