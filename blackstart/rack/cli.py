@@ -83,8 +83,6 @@ def build(topology: str) -> None:
 def demo(defect: str | None, keep: bool) -> None:
     """Run four real drills on two small virtual machines.
 
-    This command is experimental, and slow without KVM.
-
     The drills reboot a hypervisor, stop its NAS, fill its memory and restart MAAS. The first run
     builds the machines, which needs root and Debian's packages.
 

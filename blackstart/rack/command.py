@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -49,25 +50,29 @@ def run(
     return done.stdout
 
 
-def stream(
+def stream(  # noqa: PLR0913
     argv: Sequence[str | Path],
     *,
     timeout: float,
     log: Path,
     line: Callable[[str], None],
     env: Mapping[str, str] | None = None,
+    isolated: bool = False,
 ) -> None:
     """Run a long command, write its output to ``log``, and pass each line to the callback ``line``.
 
     The command dies with this process, even after SIGKILL. Raises `RackError`, which names the log,
-    if the command fails or takes more than ``timeout`` seconds.
+    if the command fails or takes more than ``timeout`` seconds. An ``isolated`` command needs root:
+    it runs in its own namespaces, so that an interruption ends all its processes and mounts.
     """
     words = [str(word) for word in argv]
+    stop = signal.SIGKILL if isolated else signal.SIGTERM
     bounded = [
         "setpriv",
         "--pdeathsig",
-        "TERM",
+        stop.name,
         "--",
+        *(("unshare", "--pid", "--mount-proc", "--kill-child") if isolated else ()),
         "timeout",
         "--kill-after=10",
         f"{timeout:g}",
@@ -92,7 +97,7 @@ def stream(
                 out.flush()
                 line(text.strip())
         except BaseException:  # Ctrl-C too: timeout(1) has its own process group
-            process.terminate()
+            process.send_signal(stop)
             raise
     if process.returncode != 0:
         raise RackError(

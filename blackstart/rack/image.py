@@ -16,9 +16,9 @@ import shlex
 import shutil
 import uuid
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
 from blackstart.rack.command import run, stream
@@ -210,14 +210,27 @@ def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
 
     def extract(directory: Path, packages: str) -> None:
         words = _extract_command(directory, packages)
-        stream(words, timeout=BUILD_TIMEOUT_S, log=log.with_name("emulator.log"), line=_ignore_line)
+        stream(
+            words,
+            timeout=BUILD_TIMEOUT_S,
+            log=log.with_name("emulator.log"),
+            line=_ignore_line,
+            isolated=True,
+        )
 
-    # Downloading the one leaves a processor to the other.
-    with ThreadPoolExecutor(max_workers=1) as beside:
-        unpacking = beside.submit(unpack, image.qemu.parent, extract)
+    # Unlike an executor, this pool does not wait for its thread after Ctrl-C.
+    with ThreadPool(1) as beside:
+        unpacking = beside.apply_async(unpack, (image.qemu.parent, extract))
         words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
-        stream(words, timeout=BUILD_TIMEOUT_S, log=log, line=step_reporter(say), env=environment)
-        unpacking.result()
+        stream(
+            words,
+            timeout=BUILD_TIMEOUT_S,
+            log=log,
+            line=step_reporter(say),
+            env=environment,
+            isolated=True,
+        )
+        unpacking.get()
     say("making the file system")
     shutil.copyfile(next((root / "boot").glob("vmlinuz-*")), image.kernel)
     shutil.copyfile(next((root / "boot").glob("initrd.img-*")), image.initramfs)

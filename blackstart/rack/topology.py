@@ -182,7 +182,7 @@ DEMO = replace(
     name="demo",
     site="rack-demo",
     machines=(
-        replace(PVE.machine("pve1"), memory_mib=1280, cpus=1),
+        replace(PVE.machine("pve1"), memory_mib=1280),
         replace(PVE.machine("nas1"), memory_mib=384, cpus=1),
     ),
     guests=tuple(
@@ -191,10 +191,7 @@ DEMO = replace(
     ups=None,
     has_node_exporter=False,
 )
-"""The smallest part of ``PVE`` that has a hypervisor, a NAS, MAAS and a DHCP client with Docker.
-
-Each machine has one CPU: on a busy computer, emulated CPUs waste their time waiting for each other.
-"""
+"""The smallest part of ``PVE`` that has a hypervisor, a NAS, MAAS and a DHCP client with Docker."""
 
 MAIN = PVE.name
 """The name of the default topology."""

@@ -41,7 +41,7 @@ async def _serve(node: Node, context: ssl.SSLContext) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     app = make_app(node, Forwarder(node.layout.ca_certificate_file, API_PORT))
-    runner = web.AppRunner(app, access_log=None)
+    runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
     await runner.setup()
     await web.TCPSite(runner, EVERYWHERE, API_PORT, ssl_context=context).start()
     collector = asyncio.create_task(_collect_for_ever(node))
