@@ -66,6 +66,11 @@ class Home:
         return self.directory / "saved.json"
 
     @property
+    def single_cpu_marker(self) -> Path:
+        """The marker file that gives each machine one CPU, for as long as its saved state lasts."""
+        return self.directory / "single-cpu"
+
+    @property
     def controller_log(self) -> Path:
         """Output of the controller process."""
         return self.directory / "controller.log"

@@ -73,7 +73,7 @@ def command_line(machine: Machine, boot: Boot) -> list[str]:
         "-m",
         f"{machine.memory_mib}M",
         "-smp",
-        str(machine.cpus),
+        str(1 if boot.home.single_cpu_marker.exists() else machine.cpus),
         "-nodefaults",
         "-no-user-config",
         "-display",

@@ -61,6 +61,11 @@ def measure_contention() -> float:
     return max(count * (time.monotonic() - begun) / max(given, 0.01), 1.0)
 
 
+def has_two_free_cpus() -> bool:
+    """Return whether two emulated CPUs can run at once. Otherwise they wait for each other."""
+    return (os.cpu_count() or 1) / measure_contention() > 1.25
+
+
 def slowness_notice(factor: float) -> str:
     """Return a notice about a slow computer, or an empty string if its speed is about normal."""
     if factor < 1.5:

@@ -102,3 +102,10 @@ def test_command_for_a_guest_reaches_its_shell_unchanged() -> None:
     (line,) = ssh.guest_command(guest, ["echo", "'a b'", "&&", "exit 3"])
     assert f"pve-container@{guest.vmid}.service/payload" in line
     assert line.endswith("""sh -c 'echo '"'"'a b'"'"' && exit 3'""")
+
+
+def test_machine_that_was_created_on_a_busy_computer_has_one_cpu(tmp_path):
+    boot = Boot(Image(Path("/image")), Home(tmp_path), "1234", kvm=False)
+    assert "-smp 2 " in " ".join(command_line(PVE.machine("pve1"), boot))
+    boot.home.single_cpu_marker.touch()
+    assert "-smp 1 " in " ".join(command_line(PVE.machine("pve1"), boot))
