@@ -22,6 +22,7 @@ from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import PAUSE_S, READ_S, StateReader
 from blackstart.hoststate.recovery import Policy, Read
+from blackstart.hoststate.startup.lost_races import read_lost_races
 from blackstart.hoststate.waiting import HostWait, TimedState
 from blackstart.invariants.came_back import HostRecord, judge_unreadable
 from blackstart.model.subjects import AT_ONCE
@@ -155,7 +156,8 @@ class HostStates:
         for name, wait in waits.items():
             if isinstance(result := wait.outcome, Assessment):
                 logs = read_logs(wait.reader.runner, name, result.owners, result.before)
-                self._records[name] = replace(self._records[name], logs=logs)
+                races = read_lost_races(wait.reader.runner, result.with_logs(logs))
+                self._records[name] = replace(self._records[name], logs=logs, races=races)
                 self.timer.readings[name] += wait.readings
                 if not (result.losses or result.unread or result.tolerated):
                     last = wait.samples[-1]
