@@ -81,6 +81,8 @@ class IsolateNetwork(Change):
         """Return the command; it brings the bridge up last, so that it is never unfiltered."""
         table = self._undo_step.table
         ports = ", ".join(f'"tap{vmid}i*", "veth{vmid}i*"' for vmid in self.copies)
+        # Ports are matched by name, because `meta ibrname` needs the module nft_meta_bridge.
+        # A chain that is written on one line needs a semicolon after its braces.
         marking = (
             "counter sent { }; chain from { type filter hook prerouting priority -300; "
             f"iifname {{ {ports} }} meta mark set {FRAME_MARK} counter name sent; }};"
@@ -91,6 +93,7 @@ class IsolateNetwork(Change):
             for way in ("ingress", "egress")
         )
         ours = f"meta mark & {OTHERS} == {FRAME_MARK}"
+        # `add @frames` ends its rule if the set is full, so the drop is a separate rule.
         capture = (
             "counter left { }; counter kept { }; set frames { type ifname . ether_addr . "
             "ether_addr . ether_type; size 100; flags dynamic; }; chain out { counter name left; "

@@ -108,7 +108,11 @@ def _send_with_retries(session: Any, request: Request) -> Any:
 
 
 def _send_once(library: Any, session: Any, request: Request) -> Any:
-    """Send a request exactly once, and return the response or ``None``."""
+    """Send a request exactly once, and return the response or ``None``.
+
+    pyghmi 1.6 resends a command whose response was lost, which can cut the power twice.
+    Its ``retry=False`` needs a callback.
+    """
     answers: list[Any] = []
     session.raw_command(
         request["netfn"],

@@ -304,6 +304,8 @@ def _may_have_arrived(error: Exception) -> bool:
     if isinstance(error, ResourceException):
         return bool(error.status_code != PEER_FAILED)
     cause = getattr(error.args[0], "reason", None) if error.args else None
+    # In urllib3 2, a refused connection is a ConnectTimeoutError too, and a slow TLS handshake
+    # raises a read timeout.
     return not isinstance(cause, NewConnectionError | ConnectTimeoutError)
 
 

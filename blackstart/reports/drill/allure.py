@@ -273,6 +273,8 @@ def _allure_configuration(history: Path, single_file: bool, again: bool) -> dict
         "historyPath": str(history),
         "historyLimit": HISTORY_LIMIT,
         "appendHistory": not again,
+        # Allure 3.18 ignores categories.json. With an invalid regex here, it exits with 0 and
+        # writes no page.
         "categories": CATEGORIES,
         "plugins": {"awesome": {"options": options}},
     }
