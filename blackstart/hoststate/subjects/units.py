@@ -48,6 +48,7 @@ _SESSIONS = re.compile(
 )
 """Matches units of login sessions, single socket connections, snap revisions and faults."""
 _ENABLED = ("enabled", "enabled-runtime", "generated")
+_BOOT_TARGETS = {"multi-user.target", "default.target", "sockets.target", "timers.target"}
 _ON_REQUEST = {"network-online.target", "time-sync.target", "time-set.target"}
 """The targets that a boot reaches only if some service asks for them."""
 
@@ -256,9 +257,18 @@ def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units
         retired = not installed and not _has_lost_packages(comparison)
         if not lasting and (retired or (now is not None and now.skipped)):
             ended.append(name)
+        elif now is None and installed and not after.booting and _starts_in_every_boot(was):
+            # systemd keeps a unit loaded for as long as a loaded target wants it.
+            text = f"{name} no longer runs: its unit file is no longer enabled"
+            fix = f"systemctl enable --now -- {shlex.quote(name)}"
+            comparison.add_missing("units", text, fix, name, final=True)
         elif lasting or not _is_unrequested(was, now):
             _add_inactive_unit(comparison, name, was, now, _disabled_starter(was, old, new))
     comparison.add_note("units that were retired or are now skipped", ended)
+
+
+def _starts_in_every_boot(unit: Unit) -> bool:
+    return unit.file == "enabled" and not _BOOT_TARGETS.isdisjoint(unit.wanted_by)
 
 
 def _is_unrequested(was: Unit, now: Unit | None) -> bool:

@@ -81,6 +81,23 @@ def test_inactive_unit_is_a_permanent_loss_only_if_nothing_can_still_start_it(fi
 
 
 @pytest.mark.parametrize(
+    ("wanted_by", "installed", "is_disabled"),
+    [
+        ("multi-user.target", ("app.service",), True),
+        ("multi-user.target", (), False),
+        ("dev-ttyUSB0.device", ("app.service",), False),
+    ],
+)
+def test_unit_disabled_after_the_baseline_is_not_awaited_and_its_fix_enables_it(
+    wanted_by, installed, is_disabled
+):
+    unloaded = Units(state="running", started="2", age_s=20, units={}, installed=installed)
+    before = host("1", 900, wanted_by=(wanted_by,))
+    (loss,) = compare(before, state(units=unloaded, containers={})).lost
+    assert (loss.final, "enable --now" in loss.fix) == (is_disabled, is_disabled)
+
+
+@pytest.mark.parametrize(
     ("target", "local", "losses"),
     [("network-online", False, 0), ("network-online", True, 1), ("multi-user", False, 1)],
 )
