@@ -65,6 +65,12 @@ class FollowUpFaults:
             node for plan in plans if kind_of(plan.fault).reboots for node in plan.nodes_down
         )
 
+    @property
+    def dhcp_clients(self) -> dict[str, str]:
+        """The unit that each host may have to restart in order to renew its lease."""
+        renewals = (plan for _, plan in self.planned if plan.fault == "lease-renewal")
+        return {plan.target: plan.parameters.get("unit", "") for plan in renewals}
+
     def inject(self, probes: ProbeSession) -> None:
         """Inject each follow-up fault once the services that it needs have recovered.
 

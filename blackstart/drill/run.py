@@ -424,7 +424,11 @@ class Run:
         if self._site.twin:
             return
         outages = self._states.timer.outages(
-            self._targets, self._began_at, self._withheld_s or 0.0, self._plan.later_s
+            self._targets,
+            self._began_at,
+            self._withheld_s or 0.0,
+            self._plan.later_s,
+            self._follow_ups.dhcp_clients,
         )
         if hosts := [host.model_dump(mode="json") for host in outages]:
             self._log.write(service_outages.STEP, hosts=hosts)

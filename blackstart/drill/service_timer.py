@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
+from blackstart.hoststate.comparison import display_name
 from blackstart.hoststate.outages import Reading, has_open_outage, time_fault
 from blackstart.hoststate.read import READ_S
 from blackstart.hoststate.waiting import HostWait, boot_budget_s
@@ -51,12 +52,27 @@ class ServiceTimer:
         return self.site.clock.monotonic() >= latest.at + PAUSE_S and has_open_outage(latest)
 
     def outages(
-        self, targets: Collection[str], began_at: float, held_s: float, later_s: Mapping[str, float]
+        self,
+        targets: Collection[str],
+        began_at: float,
+        held_s: float,
+        later_s: Mapping[str, float],
+        restarted: Mapping[str, str] | None = None,
     ) -> Iterator[HostOutages]:
-        """Yield each host's outages. ``held_s`` and its ``later_s`` were deliberate downtime."""
+        """Yield each host's outages. ``held_s`` and its ``later_s`` were deliberate downtime.
+
+        The start of a host's unit that the drill has ``restarted`` later on is no recovery time.
+        """
         inventory = self.site.inventory
         for name, readings in self.readings.items():
             budget_s = boot_budget_s(inventory, name)
             host = time_fault(readings, began_at, budget_s, is_target=name in targets)
             delay_s = later_s.get(subject("node" if name in inventory.nodes else "guest", name), 0)
-            yield host.model_copy(update={"excluded_s": round(held_s + delay_s, 3)})
+            omitted = display_name((restarted or {}).get(name, ""))
+            services = tuple(
+                outage
+                for outage in host.services
+                if outage.service != omitted or outage.upper_s is None
+            )
+            excluded_s = round(held_s + delay_s, 3)
+            yield host.model_copy(update={"excluded_s": excluded_s, "services": services})

@@ -58,3 +58,6 @@ def test_fast_host_is_polled_during_the_hold_time_until_its_services_respond(
     (outages,) = states.timer.outages({"box"}, 0, 3, {"node/box": 2})
     assert (outages.services[0].lower_s, outages.services[0].upper_s) == bounds
     assert outages.recovery_s == bounds[1] - 5
+    restarted_by_the_drill = {"box": outages.services[0].service}
+    (others,) = states.timer.outages({"box"}, 0, 3, {}, restarted_by_the_drill)
+    assert others.services == outages.services[1:]
