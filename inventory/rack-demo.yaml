@@ -122,7 +122,11 @@ backups:
 
 real:
   - Linux and systemd on two QEMU machines
-  - NFS, ISC dhcpd, BIND, corosync, Docker Engine and Compose
+  - NFS
+  - ISC dhcpd
+  - BIND
+  - corosync
+  - Docker Engine and Compose
 
 stand_ins:
   - the Proxmox VE API and commands

@@ -51,6 +51,7 @@ LARGE = {
     "dockerd": "docker.io docker-compose ?exact-name(docker-cli)",
     "firewalld": "firewalld netbase",
     "incus": "incus-base",
+    "qemu-system-x86_64": "qemu-system-x86",
 }
 BOUND_S = 900.0
 """For one call of apt-get; a browser on a slow line takes longest."""
@@ -61,7 +62,15 @@ if [ "$(id -u)" = 0 ] && ! grep -q ^sshd: /etc/passwd; then
     export NSS_WRAPPER_PASSWD={tree}/passwd NSS_WRAPPER_GROUP=/etc/group
 fi
 """
-PREPARED = {"sshd": SSHD, "chromium": "export FONTCONFIG_FILE={tree}/fonts.conf\n"}
+QEMU = """\
+export QEMU_MODULE_DIR={tree}/usr/lib/$(uname -m)-linux-gnu/qemu
+set -- -L {tree}/usr/share/qemu -L {tree}/usr/share/seabios -L {tree}/usr/lib/ipxe/qemu "$@"
+"""
+PREPARED = {
+    "sshd": SSHD,
+    "chromium": "export FONTCONFIG_FILE={tree}/fonts.conf\n",
+    "qemu-system-x86_64": QEMU,
+}
 FONTS = """\
 <fontconfig>
   <dir>{0}/usr/share/fonts</dir> <dir>/usr/share/fonts</dir> <cachedir>{0}/fonts</cachedir>
@@ -221,13 +230,15 @@ def _launcher(program: str, tree: Path, place: Path) -> None:
     fresh.replace(place)
 
 
-def main(environment: Mapping[str, str], *, require: bool = False) -> None:
+def main(
+    environment: Mapping[str, str], *, require: bool = False, also: Iterable[str] = ()
+) -> None:
     """Fetch the missing programs, and report those that are unavailable.
 
     Their tests are skipped, unless ``require`` is set: then this raises ``SystemExit``.
     """
     to_path()
-    wanted = [*PACKAGES, *(LARGE if environment.get("CI") else ())]
+    wanted = [*PACKAGES, *(LARGE if environment.get("CI") else also)]
     lacking = [it for it in wanted if shutil.which(it) is None]
     if lacking:
         print("fetching programs for tests:", ", ".join(lacking), flush=True)
@@ -248,4 +259,6 @@ def main(environment: Mapping[str, str], *, require: bool = False) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description="Fetch the programs that tests use.")
     parser.add_argument("--require", action="store_true", help="fail if one is unavailable")
-    main(os.environ, require=parser.parse_args().require)
+    parser.add_argument("--also", action="append", choices=LARGE, default=[], help="a large one")
+    options = parser.parse_args()
+    main(os.environ, require=options.require, also=options.also)

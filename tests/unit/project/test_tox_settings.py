@@ -26,7 +26,7 @@ def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
     settings = ConfigParser(interpolation=None)
     settings.read(ROOT / "tox.ini")
     assert "--suite=fast" in settings["testenv:test"]["commands"]
-    for suite in ("tests/rack_support", "--suite=integration", "blackstart drill"):
+    for suite in ("tests/rack_support", "--suite=integration", "blackstart drill", "rack twin"):
         assert suite in settings["testenv:release"]["commands"]
 
 
@@ -34,7 +34,7 @@ def test_the_files_that_are_scheduled_first_exist() -> None:
     assert [name for name in LONG if not (ROOT / name).is_file()] == []
 
 
-@pytest.mark.parametrize("name", ["test", "twin"])
+@pytest.mark.parametrize("name", ["demo", "test"])
 def test_readme_has_the_commands_that_ci_runs(name: str) -> None:
     command = rf"^    python3 .* && \.venv/bin/tox -q?e {name}$"
     assert re.search(command, (ROOT / "README.md").read_text(), re.MULTILINE)
