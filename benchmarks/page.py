@@ -48,6 +48,37 @@ def dated(name: str, part: dict[str, Any]) -> str:
     return f"{name} ({part['day']})" if "day" in part else name
 
 
+FIRST_DRILL_ROWS = {
+    "total_s": "the whole command, s",
+    "first_verdict_s": "the first real verdict, s",
+    "floor_s": "the floor: installation, image, boot, outages and hold times, s",
+    "overhead_s": "`test_node_reboot[pve1]` less its outage and hold time, s",
+    "memory_mib": "peak memory, MiB",
+    "silence_s": "the longest time without a line, s",
+}
+
+
+def first_drill(result: dict[str, Any]) -> Iterator[str]:
+    """Describe a newcomer's first drills, and separate the product's gain from the cluster's."""
+    before, rack, demo = runs = [result[name] for name in ("before", "rack", "demo")]
+    yield "Both tox commands start in a clean clone on a bare Debian, with no cache and no KVM (one"
+    yield "run each). The middle column shows the gain of the product alone; the last one adds that"
+    yield "of a smaller cluster. Ratios to the first column are in parentheses.\n"
+    yield "| | `tox -e drill` at `776cf72b` | its first drill now | `tox -e demo` |"
+    yield "|---|---|---|---|"
+    yield "| drills, and hosts | 2, 10 | 1, 10 | 4, 4 |"
+    for key, title in FIRST_DRILL_ROWS.items():
+        cells = [f"{run[key]} ({run[key] / before[key]:.2f})" for run in runs[1:]]
+        if key not in ("overhead_s", "silence_s"):  # that run has one drill, and a cached image
+            cells[0] = ""
+        yield f"| {title} | {before[key]} | {' | '.join(cells)} |"
+    for key, run in (("total_s", demo), ("first_verdict_s", demo), ("overhead_s", rack)):
+        ratio = run[key] / before[key]
+        yield goal(f"{FIRST_DRILL_ROWS[key]}: at most 0.5 times", ratio <= 0.5, f"{ratio:.2f}")
+    yield goal("at most 4 GiB", demo["memory_mib"] <= 4096, "see the table")
+    yield goal("a line at least every 30 s", demo["silence_s"] <= 30, "see the table")
+
+
 def startup(result: dict[str, Any]) -> Iterator[str]:
     """Describe the startup time of commands."""
     yield "| command | relative CPU time | compared with |"
@@ -144,8 +175,8 @@ def analysis(result: dict[str, Any]) -> Iterator[str]:
 def overhead(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time that a drill adds to its outage."""
     yield "The overhead is the time that a drill takes before and after the outage, excluding the"
-    yield "hold time. The rack's machines are emulated. The figures omit the three or more reads of"
-    yield "each host's state (`host_state`).\n"
+    yield "hold time. The rack's machines are emulated. The figures include all reads of each"
+    yield "host's state: `host states` before the fault, and `judge` after it.\n"
     yield "| site | drills | overhead | longest phases |"
     yield "|---|---|---|---|"
     for name in ("rack", "one host"):
@@ -167,7 +198,7 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of the whole ``verify`` command."""
     yield "The last two columns show the CPU time of two alternatives in the same run:"
     yield "`pytest checks` with one test per target, and one `ssh HOST sh` per host, which runs no"
-    yield "checks. The figures omit the reading of each host's state, as with `--no-state`.\n"
+    yield "checks. The figures include the reading of each host's state, twice as in a first run.\n"
     yield "| site | hosts | guests | CPU time | elapsed | memory | `pytest checks` | ssh |"
     yield "|---" * 8 + "|"
     figures = {"processor_s": "{:.1f} s", "elapsed_s": "{:.0f} s", "memory_mib": "{:.0f} MiB"}
@@ -403,6 +434,7 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
 
 
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
+    "first_drill": ("From a clone to the report", first_drill),
     "startup": ("Command startup", startup),
     "verification": ("Collecting facts from hosts", verification),
     "workers": ("Collecting facts from hosts with Dask", workers),
