@@ -186,7 +186,7 @@ def _start_machines(home: Home, topology: Topology, phases: Phases, *, fresh: bo
         with phases.phase("disks", "Creating the disks") as say:
             _delete_stale_caches(home, topology)
             disks.create_rack_files(home, topology.with_scaled_leases(slowness), base, say)
-            if not (accelerated or speed.has_two_free_cpus()):
+            if not (accelerated or speed.has_cpus_for(topology)):
                 home.single_cpu_marker.touch()
             give_to_caller(home.directory)
     entry = Record(

@@ -17,12 +17,14 @@ from blackstart.pace import VARIABLE
 from blackstart.rack import kvm
 from blackstart.rack.image import Image
 from blackstart.rack.qemu_command import EMULATED
+from blackstart.rack.topology import Topology
 
 USUAL_S = 3.5
 """The CPU seconds of the test boot on the reference computer, for which all timeouts were chosen.
 """
 LIMIT_S = 60.0
 SPIN_S = 0.5
+LEAST_CPU_SHARE = 0.625
 
 
 def slowness(image: Image, cache: Path, *, accelerated: bool) -> float:
@@ -61,9 +63,13 @@ def measure_contention() -> float:
     return max(count * (time.monotonic() - begun) / max(given, 0.01), 1.0)
 
 
-def has_two_free_cpus() -> bool:
-    """Return whether two emulated CPUs can run at once. Otherwise they wait for each other."""
-    return (os.cpu_count() or 1) / measure_contention() > 1.25
+def has_cpus_for(topology: Topology) -> bool:
+    """Return whether the hypervisors' emulated CPUs can mostly run at the same time.
+
+    Otherwise those of one machine spend more time waiting for each other than working.
+    """
+    wanted = sum(machine.cpus for machine in topology.machines if topology.guests_of(machine.name))
+    return (os.cpu_count() or 1) / measure_contention() > LEAST_CPU_SHARE * wanted
 
 
 def slowness_notice(factor: float) -> str:

@@ -133,7 +133,7 @@ def test_machine_is_power_cycled_when_its_qemu_crashes() -> None:
 
 def test_every_machine_uses_all_its_processors() -> None:
     for machine in PVE.machines:
-        assert on(machine.name, "nproc") in (str(machine.cpus), "1")  # one on a busy computer
+        assert on(machine.name, "nproc") in (str(machine.cpus), "1")  # with few free cores
 
 
 def test_rack_power_command_switches_a_machine() -> None:

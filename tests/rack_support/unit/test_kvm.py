@@ -11,6 +11,7 @@ import pytest
 
 from blackstart.rack import kvm, speed
 from blackstart.rack.image import Image
+from blackstart.rack.topology import DEMO, PVE
 from tests.rack_support.unit.programs import program
 
 
@@ -107,3 +108,15 @@ def test_failed_test_boot_gives_the_slowness_factor_of_its_timeout(
     monkeypatch.setattr(speed, "USUAL_S", 10.0)
     program(virtual, "qemu-system-x86_64", "exit 1")
     assert slowness(tmp_path) == speed.LIMIT_S / 10
+
+
+@pytest.mark.parametrize(
+    ("topology", "cores", "contention", "is_enough"),
+    [(DEMO, 2, 1.1, True), (DEMO, 2, 2.0, False), (PVE, 2, 1.0, False), (PVE, 4, 1.1, True)],
+)
+def test_second_emulated_cpu_requires_a_free_core(
+    monkeypatch, topology, cores, contention, is_enough
+):
+    monkeypatch.setattr(os, "cpu_count", lambda: cores)
+    monkeypatch.setattr(speed, "measure_contention", lambda: contention)
+    assert speed.has_cpus_for(topology) is is_enough
