@@ -15,7 +15,7 @@ from blackstart.model.printable import printable
 def describe_clients(site: Site, plan: Plan) -> Iterator[str]:
     """Yield the lines for a plan. Nothing is read if the fault leaves no other host up."""
     machines = {*site.inventory.nodes, *site.inventory.guests}
-    targets = {plan.target, *plan.nodes_down} & machines
+    targets = {*plan.blast_radius, *plan.nodes_down} & machines
     if not targets or targets.issuperset(site.state_readers or ()):
         return
     states, errors = survey_states(site)

@@ -117,7 +117,7 @@ def test_watch_and_status_page_follow_a_race(home):
     assert home.watch() == ""
     assert set(home.views().values()) == {"no-go"}
     run_races(home, survived=(PHOTOS,))
-    assert "The result is GO" in home.watch()
+    assert "Fixed" in home.watch()
     assert set(home.views().values()) == {"go"}
 
 

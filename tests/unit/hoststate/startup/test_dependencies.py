@@ -81,7 +81,18 @@ def test_clients_are_the_users_of_a_node_that_stay_up(name, state, expected):
 def test_plan_names_clients_and_unread_hosts():
     states = {"pve1": server(), "pve2": client(6379, PVE1), "nas1": Unreachable("timed out")}
     site = SimpleNamespace(inventory=INVENTORY, state_readers=states, surveyed_states=states)
-    assert [*describe_clients(site, SimpleNamespace(target="pve1", nodes_down=()))] == [
+    assert [
+        *describe_clients(
+            site, SimpleNamespace(target="pve1", blast_radius=("pve1",), nodes_down=())
+        )
+    ] == [
         "also affected: app on pve2 uses redis",
         "could not read which services on nas1 use pve1",
     ]
+
+
+@pytest.mark.parametrize("down", [(), ("pve1", "pve2")])
+def test_plan_reads_nothing_if_no_host_or_every_host_goes_down(down):
+    site = SimpleNamespace(inventory=INVENTORY, state_readers={"pve1": None, "pve2": None})
+    plan = SimpleNamespace(target="pve1", blast_radius=down, nodes_down=())
+    assert [*describe_clients(site, plan)] == []
