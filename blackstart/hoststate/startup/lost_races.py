@@ -15,7 +15,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.hoststate.assessment import Assessment, Loss
 from blackstart.hoststate.behaviour.blame import blame
-from blackstart.hoststate.behaviour.errors import new_errors
+from blackstart.hoststate.behaviour.errors import RETRY_S, new_errors
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.logs import best_line
@@ -93,6 +93,8 @@ def _leads(loss: Loss, result: Assessment) -> Iterator[_Lead]:
     # A service that still runs may have got over its other errors.
     quoted, binders = blame(problem, before, result.after).line, _binders(problem.port, result)
     for error in errors:
+        if new and new.now - error.times[-1] < RETRY_S:  # it may still be trying
+            continue
         for suspect in suspects_of(error.line, consumer, before):
             if error.line == quoted or (problem.part == "ports" and suspect.provider in binders):
                 yield _Lead(suspect, error.times[-1])
@@ -142,14 +144,14 @@ class Boot:
         early = ""
         for lead in _leads(loss, self.result):
             provider = self._resolve(lead.suspect.provider)
-            if provider == consumer or self._is_lost(provider):
+            if provider == consumer or self._is_lost(provider) or self._has_moved(lead.suspect):
                 return None
             ready_at = self.timeline.ready_at(provider) or 0.0
             failed_at = lead.failed_at or attempt.end or attempt.start
             if ready_at > max(attempt.start + lead.least_delay_s, failed_at - EXIT_S):
                 delay_s = ready_at - started_at
                 races[provider] = Race(consumer=consumer, provider=provider, delay_s=delay_s)
-            elif lead.suspect.missing and attempt.end and self._was_warming_up(provider, failed_at):
+            elif lead.suspect.missing and self._was_warming_up(provider, failed_at):
                 early = (
                     f"{consumer} does not recover if {provider} is slow to provide "
                     f"{lead.suspect.missing}, as in this boot"
@@ -183,6 +185,13 @@ class Boot:
         if provider == NETWORK:
             return any(problem.part in ("addresses", "routes") for problem in problems)
         return any(owner_of(problem) == provider for problem in problems)
+
+    def _has_moved(self, suspect: Suspect) -> bool:
+        """Return whether the address that was tried no longer belongs to its container."""
+        key = suspect.provider.removeprefix("container ")
+        states = self.result.before, self.result.after
+        old, new = ((state.engines.value or {}).get(key) for state in states)
+        return bool(old and new and suspect.address in {*old.addresses} - {*new.addresses})
 
     def _reports_readiness(self, provider: str) -> bool:
         units = self.result.after.units.value.units if self.result.after.units.value else {}

@@ -40,10 +40,14 @@ _SOURCE_FILE = re.compile(r"\.(py|js|ts|go|rs|rb|java|php|c|cc|cpp|conf)$")
 
 @dataclass(frozen=True, slots=True)
 class Suspect:
-    """A provider that fits a symptom. ``missing`` is what the error proves it had not set up."""
+    """A provider that fits a symptom.
+
+    ``missing`` is what the error proves it had not set up, and ``address`` is where it was sought.
+    """
 
     provider: str
     missing: str = ""
+    address: str = ""
 
 
 def suspects_of(line: str, consumer: str, state: HostState) -> list[Suspect]:
@@ -101,6 +105,9 @@ def _servers(line: str, consumer: str, state: HostState) -> list[Suspect]:
     service = state.behaviour.value.services.get(consumer) if state.behaviour.value else None
     if service is None or any(map(is_remote, service.connections.values())):
         return []
+    if named := {*_addresses_in(line)}:
+        used = (link for link in service.connections.values() if link.address in named)
+        return [Suspect(link.peer, address=link.address) for link in used if link.peer]
     return _observed(consumer, Use.CONNECTION, state)
 
 
@@ -110,7 +117,7 @@ def _server_at(host: str, port: str, consumer: str, state: HostState) -> Suspect
     for connection in service.connections.values() if service else ():
         names = (connection.address, re.split("[ /]", connection.peer)[-1])
         if connection.peer and str(connection.port) == port and address in names:
-            return Suspect(connection.peer, f"port {port}")
+            return Suspect(connection.peer, f"port {port}", address)
     listener = state.ports.value.listeners.get(f"{port}/tcp") if state.ports.value else None
     owner = port_owners(state).get(f"{port}/tcp")
     loopback = () if consumer.startswith("container ") else ("127.0.0.1", "::1")

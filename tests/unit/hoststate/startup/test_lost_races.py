@@ -6,8 +6,9 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.startup.lost_races import Boot, read_lost_races, with_lost_races
 from blackstart.hoststate.startup.timeline import parse_timeline
 from blackstart.model.races import NETWORK
-from tests.unit.hoststate.behaviour.hosts import APP, NOW
+from tests.unit.hoststate.behaviour.hosts import APP, NOW, connected, host, service
 from tests.unit.hoststate.startup.hosts import DISK, DNS, REDIS, VPN, journal, ordering, server
+from tests.unit.hoststate.subjects.cases import engines
 
 REFUSED = "app: could not connect to Redis at 127.0.0.1:6379: Connection refused"
 NO_NAME = "app: error: Temporary failure in name resolution"
@@ -47,6 +48,7 @@ def test_error_selects_its_provider_among_several_late_ones(line, provider):
     [
         ("app: error: invalid setting", {}),
         ("", {}),
+        ("nc: can't connect to remote host (192.0.2.99): Connection refused", {}),
         ("app: cannot open /etc/app.conf: No such file or directory", {}),
         (REFUSED.replace("6379", "6380"), {}),
         (REFUSED.replace("127.0.0.1", "192.0.2.99"), {}),
@@ -103,3 +105,22 @@ def test_ordering_is_offered_only_if_it_helps_and_makes_no_cycle(options, is_off
 )
 def test_host_is_not_contacted_without_the_symptom_of_a_boot_race(after, line):
     assert read_lost_races(None, assess("nas", server(), after).with_logs({APP: [line]})) == {}
+
+
+@pytest.mark.parametrize(
+    ("address", "last_error_s", "is_blamed"),
+    [("172.18.0.2", 3, True), ("172.18.0.3", 3, False), ("172.18.0.2", 95, False)],
+)
+def test_slow_container_is_blamed_unless_it_has_moved_or_still_refuses(
+    address, last_error_s, is_blamed
+):
+    def shop(boot_id, at, **app):
+        services = {APP: service(**app), "container db": service()}
+        return host(services, boot_id, **engines(db={"addresses": (at,)}))
+
+    before = shop("first", "172.18.0.2", **connected(5432, "172.18.0.2", peer="container db"))
+    after = shop("second", address, log=[("172.18.0.2:5432: Connection refused", last_error_s)])
+    result = assess("nas", before, after)
+    timeline = parse_timeline(journal((APP, "started", NOW - 100)), after)
+    assert result.losses
+    assert bool(Boot(result, timeline, ordering({})).lost_races()) is is_blamed
