@@ -31,6 +31,8 @@ class Connected:
     def __init__(self, given: BootInputs) -> None:
         self.inventory = given.inventory
         self.greetings: dict[str, Any] = {}
+        self.state_readers = None
+        self.surveyed_states: dict[str, Any] = {}
         self.reachability = Reachability()
         self._given = given
 
