@@ -71,16 +71,17 @@ class FollowUpFaults:
         renewals = (plan for _, plan in self.planned if plan.fault == "lease-renewal")
         return {plan.target: plan.parameters.get("unit", "") for plan in renewals}
 
-    def inject(self, probes: ProbeSession) -> None:
+    def inject(self, probes: ProbeSession, active_at: float) -> None:
         """Inject each follow-up fault once the services that it needs have recovered.
 
         Then confirm that the faults took effect. A fault whose services do not recover in time is
         skipped. That is not reported as a failure here, because each service has its own invariant.
-        Raises ``DriverError`` if a command is rejected.
+        The first fault had taken effect by ``active_at``. Raises ``DriverError`` if a command is
+        rejected.
         """
         waiting = RequiredServices(self.site, probes)
         if any(plan.needs for _, plan in self.planned):
-            self.site.clock.sleep(NOTICED_S)
+            self.site.clock.sleep(max(active_at + NOTICED_S - self.site.clock.monotonic(), 0.0))
         for fault, plan in self.planned:
             missing = waiting.format_unrecovered(plan.needs)
             if missing:

@@ -145,9 +145,10 @@ class Run:
         then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._follow_ups.planned)
         if proof.holds and then:
             with self._log.phase("follow", then):
+                active_at = self._clock.monotonic()
                 # A server that is yet to restart would answer from its old state.
                 if not isinstance(fault, Healing) or self._judge_healing(fault):
-                    self._follow_ups.inject(self._watch.session)
+                    self._follow_ups.inject(self._watch.session, active_at)
 
     def _abort_conditions(self, plan: Plan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""

@@ -8,6 +8,7 @@ import signal
 import time
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -140,7 +141,7 @@ class Service:
 async def watch_quorum(
     report: Callable[[QuorumState], None],
     command: tuple[str, ...] = MONITOR,
-    ask_again_s: float = ASK_AGAIN_S,
+    ask_again_s: float | None = ASK_AGAIN_S,
 ) -> None:
     """Call back with each quorum state that corosync reports, until cancelled.
 
@@ -192,6 +193,7 @@ async def _terminate_process(process: asyncio.subprocess.Process) -> None:
 def serve(layout: Layout, config: Path, configuration: Configuration, replica: Replica) -> None:
     """Run the service of this machine until SIGTERM; ``config`` is what is mounted."""
     own = config / "nodes" / layout.node
+    has_peers = len(configuration.nodes) > 1
     setting = Setting(
         configuration=configuration,
         credentials=Credentials(
@@ -202,7 +204,7 @@ def serve(layout: Layout, config: Path, configuration: Configuration, replica: R
             AUTHKEY,
         ),
         mount=BindMount(config, layout.etc_pve),
-        watch_quorum=watch_quorum,
+        watch_quorum=partial(watch_quorum, ask_again_s=ASK_AGAIN_S if has_peers else None),
         listen=(EVERYWHERE, REPLICATION_PORT),
     )
     asyncio.run(Service(setting, replica, Broadcast(layout)).run())
