@@ -141,6 +141,7 @@ def verify(  # noqa: PLR0913 - an option each
       blackstart verify localhost
       blackstart verify root@nas root@192.0.2.7:2222
       blackstart verify root@nas --twin
+      blackstart verify root@nas --twin --races
       blackstart verify root@nas --twin --before upgrade
       blackstart verify root@nas --twin --change-command 'ansible-playbook site.yml'
       blackstart verify root@nas --save home.yaml

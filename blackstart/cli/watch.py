@@ -80,6 +80,7 @@ def _add_twin_options(command: F) -> F:
             "once a week, or "
             "when the node's kernel, packages or /etc have changed.",
         ),
+        click.option("--races", is_flag=True, help="Passed to verify --twin."),
         click.option("--twin-limit", metavar="SIZE", help="Passed to verify --twin."),
         click.option("--twin-cache", metavar="DIR", help="Passed to verify --twin."),
     )
@@ -348,7 +349,8 @@ def _check_twin_options(twin: Mapping[str, str | None]) -> tuple[str, ...]:
     take_twin_options({**twin, "shell": False})
     cache = twin["twin_cache"] and Path(twin["twin_cache"]).expanduser().absolute()
     values = {"--twin-limit": twin["twin_limit"], "--twin-cache": cache}
-    return tuple(f"{option}={value}" for option, value in values.items() if value)
+    races = ("--races",) if twin.get("races") else ()
+    return (*races, *(f"{option}={value}" for option, value in values.items() if value))
 
 
 def _build_run_command(file: Path, calendar: str, twin: Mapping[str, str | None]) -> list[str]:

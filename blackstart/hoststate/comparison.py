@@ -21,6 +21,8 @@ class Rules:
 
     Attributes:
         isolated: Whether the later state is that of a copy without a network.
+        self_contained: The services that logged no network error in an earlier boot of that copy,
+            so that its isolation does not explain their errors.
         older: Whether the later state is that of a backup, which may hold less data.
         omit: The parts that the caller judges in another way.
         floating: The addresses that move between hosts.
@@ -36,6 +38,7 @@ class Rules:
     allows_stops: bool = False
     labels: tuple[str, str] = ("before", "now")
     peers: Mapping[str, str] = field(default_factory=dict, hash=False)
+    self_contained: frozenset[str] = frozenset()
 
 
 @dataclass

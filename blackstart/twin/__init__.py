@@ -13,4 +13,5 @@ The entry point is ``trial.Trial``, which ``cli/twins/`` runs for each host.
 - Output: ``findings``, and ``shell`` for ``--shell``.
 - ``upgrade/`` installs the pending packages in the twin, for ``--before upgrade``.
 - ``change/`` applies an owner's script or command to the twin.
+- ``races/`` boots the twin with late providers, for ``--races``.
 """

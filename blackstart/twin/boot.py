@@ -138,6 +138,9 @@ class Boot:
         passphrase: Takes a prompt, and returns what to type or ``None``.
     """
 
+    ENDS_AT_FIRST_FAILURE = True
+    """Whether a definite failure ends the comparison before the other services' hold time."""
+
     def __init__(
         self,
         machine: Machine,
@@ -449,7 +452,8 @@ class Boot:
     ) -> list[Loss] | None:
         """Return the explained losses of the last sample, or ``None`` if another one is needed."""
         last, policy, since = samples[-1], self._policy(), unchanged_since(samples)
-        if since == last.at and losses and all(it.final and not it.looping for it in losses):
+        are_final = bool(losses) and all(loss.final and not loss.looping for loss in losses)
+        if self.ENDS_AT_FIRST_FAILURE and since == last.at and are_final:
             explained = self._explain(losses)
             if any(loss.lack is None for loss in explained):
                 return explained  # the next boot confirms it, in place of the settle time

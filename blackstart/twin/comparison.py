@@ -64,6 +64,7 @@ class Baseline:
     Attributes:
         host: Its hardware, or that of its node.
         omit: The parts of the state that are not compared.
+        self_contained: See ``Rules``.
     """
 
     name: str
@@ -71,6 +72,7 @@ class Baseline:
     host: Host
     inventory: Inventory
     omit: Collection[str] = ()
+    self_contained: frozenset[str] = frozenset()
 
     @property
     def checks(self) -> set[str]:
@@ -87,7 +89,11 @@ class Baseline:
     def compare(self, twin: HostState) -> tuple[list[Loss], Assessment]:
         """Return one loss for each cause, and the assessment that they come from."""
         rules = replace(
-            rules_for(self.inventory, self.name), isolated=True, omit=self._omitted, labels=_LABELS
+            rules_for(self.inventory, self.name),
+            isolated=True,
+            omit=self._omitted,
+            labels=_LABELS,
+            self_contained=self.self_contained,
         )
         result = assess(
             self.name,

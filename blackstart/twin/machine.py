@@ -272,6 +272,12 @@ class Machine:
             raise Unproven(f"QEMU stopped the twin ({status}): {self._last_error()}")
         return bool(status == "shutdown")
 
+    def set_links(self, *, up: bool) -> None:
+        """Connect or disconnect the NICs that have a carrier on the host."""
+        for index, nic in enumerate(self.plan.host.nics):
+            if nic.carrier:
+                self.execute("set_link", name=f"nic{index}", up=up)
+
     def allow_reboots(self) -> None:
         """Let the twin reboot by itself from now on, instead of stopping."""
         self._may_reboot, self._read_at_reset = True, None

@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -21,6 +21,7 @@ from blackstart.hoststate.model import ErrorKind, error_kind, error_reason
 from blackstart.hoststate.outside import Outside
 from blackstart.hoststate.read import StateReader
 from blackstart.model.inventory import Inventory
+from blackstart.model.races import RaceTest
 from blackstart.pace import paced
 from blackstart.safety.private import private_directory, write_private
 from blackstart.twin import (
@@ -35,7 +36,7 @@ from blackstart.twin import (
 from blackstart.twin.blame.examiner import OTHER_PROCESSOR
 from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.blocks import BlockCache
-from blackstart.twin.boot import Boot, Expected, Outcome
+from blackstart.twin.boot import Boot, Expected, Outcome, twin_target
 from blackstart.twin.comparison import Baseline
 from blackstart.twin.emulator import ARM, Emulator
 from blackstart.twin.guests.hypervisor import Hypervisor
@@ -56,6 +57,7 @@ from blackstart.twin.machine import Machine, Plan
 from blackstart.twin.reader import Reader
 from blackstart.twin.resources import Resources
 from blackstart.twin.states import States
+from blackstart.twin.upgrade.session import Session
 
 DEFAULT_LIMIT = 4 << 30
 SYNC_S = paced(120.0)
@@ -77,6 +79,7 @@ class Settings:
         limit: The most bytes that a twin may read from its host, and write.
         keep_blocks: A directory in which the blocks are kept for the next run.
         passphrase: Takes the host's name and a prompt, and returns what to type or ``None``.
+        find_races: Gets the twin after its usual boots and any change, and may boot it again.
         visit: Gets the twin of the last boot, once its result is final.
         boot_guests: Gets the trial once its twin is closed, and returns what the host's virtual
             machines lose in twins of their own.
@@ -90,6 +93,7 @@ class Settings:
     limit: int = DEFAULT_LIMIT
     keep_blocks: Path | None = None
     passphrase: Callable[[str, str], str | None] = lambda _host, _prompt: None
+    find_races: Callable[[Trial], None] | None = None
     visit: Callable[[Trial], None] | None = None
     boot_guests: Callable[[Trial], Iterable[Loss]] | None = None
 
@@ -111,6 +115,7 @@ class Trial:
         guest_gaps: What was not compared inside each guest, by its id.
         tolerated: The losses of guests that ``tolerate:`` covers.
         repaired: The losses that a change of the twin has repaired.
+        races: The result of ``--races`` so far.
     """
 
     def __init__(self, name: str, target: SshTarget, runner: SshRunner, settings: Settings) -> None:
@@ -130,6 +135,7 @@ class Trial:
         self.guest_gaps: dict[str, Sequence[str]] = {}
         self.tolerated: Sequence[Loss] = ()
         self.repaired: tuple[Loss, ...] = ()
+        self.races: RaceTest | None = None
         self.last = Outcome(logged_in=False)
         self._began: float | None = None
         self._ended: float | None = None
@@ -179,6 +185,8 @@ class Trial:
                 self.expected.live.remember(self.losses, self.assessment)
             self._try_change()
             self.losses += [*self.guests.gaps(self.losses), *self._differences()]
+            if settings.find_races is not None:
+                settings.find_races(self)
             self.store_blocks(cache, self.name)
             self._visit()
         if self.logged_in and settings.boot_guests is not None:
@@ -324,7 +332,7 @@ class Trial:
             self.machine.restart()
             return self.follow("reboot")
         self.stage = f"shutting down for boot {len(self.boots) + 1}"
-        stuck = self._boot().reboot()
+        stuck = self.new_boot().reboot()
         return self.follow("reboot") if stuck is None else self._record(stuck)
 
     def follow(self, kind: str, newer: Future[Expected] | None = None) -> Outcome:
@@ -332,19 +340,38 @@ class Trial:
         self.boots.append(kind)
         assert self.cache is not None
         before_s = self.cache.waited_s
-        outcome = self._boot().follow(newer)
+        outcome = self.new_boot().follow(newer)
         return self._record(replace(outcome, waited_s=self.cache.waited_s - before_s))
 
-    def _boot(self) -> Boot:
+    def new_boot(self) -> Boot:
+        """Return a follower of the twin's present boot."""
+        return Boot(self.machine, self.expected, self._report, self.passphrase_source())
+
+    def passphrase_source(self) -> Callable[[str], str]:
+        """Return a function that answers the prompts of one boot, asking the user only once."""
         tried: set[str] = set()
 
-        def passphrase(prompt: str) -> str | None:
+        def passphrase(prompt: str) -> str:
             if prompt in tried or prompt not in self._passphrases:
                 self._passphrases[prompt] = self.settings.passphrase(self.name, prompt) or ""
             tried.add(prompt)
             return self._passphrases[prompt]
 
-        return Boot(self.machine, self.expected, self._report, passphrase)
+        return passphrase
+
+    @contextmanager
+    def session(self) -> Iterator[Session]:
+        """Log in to the twin. A modification never uses the runner of the real host."""
+        machine = self.machine
+        with closing(SshRunner({self.name: twin_target(machine, self.expected)})) as runner:
+            yield Session(
+                runner,
+                self.name,
+                self._target.address,
+                report=lambda stage: setattr(self, "stage", stage),
+                has_stopped=machine.has_stopped,
+                slowness=1 if machine.plan.emulator.kvm else EMULATION_FACTOR,
+            )
 
     def _record(self, outcome: Outcome) -> Outcome:
         self.last = outcome

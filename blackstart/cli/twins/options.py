@@ -23,7 +23,7 @@ class TwinOptions:
 
     With ``upgrade``, each twin is also upgraded: to ``release``, or within its present one. With
     ``change``, that is applied to each twin. With ``engine``, Dask workers run the twins, unless
-    there is a ``local_reason``.
+    there is a ``local_reason``. With ``races``, each twin is finally tested for boot races.
     """
 
     shell: bool
@@ -34,13 +34,16 @@ class TwinOptions:
     change: Change | None = None
     suites: tuple[Path, ...] = ()
     engine: str | None = None
+    races: bool = False
 
     @property
     def arguments(self) -> tuple[str, ...]:
         """The options that select the same test in another run."""
         release = ("--release", self.release) if self.release else ()
         suites = (f"--testinfra={it}" for it in self.suites)
-        return ("--twin", *release, *(self.change.arguments if self.change else ()), *suites)
+        races = ("--races",) if self.races else ()
+        change = self.change.arguments if self.change else ()
+        return ("--twin", *races, *release, *change, *suites)
 
     @property
     def local_reason(self) -> str | None:
@@ -63,6 +66,15 @@ def twin_options(command: F) -> F:
             help=(
                 "Also boot a copy of each host from its disks in QEMU (a twin), and "
                 "compare it with the host."
+            ),
+        ),
+        click.option(
+            "--races",
+            is_flag=True,
+            help=(
+                "With --twin: boot the copy again with a late network, DNS server, disk or "
+                "database, and name the services that do not recover. Experimental: tested in "
+                "containers, not yet in QEMU."
             ),
         ),
         click.option(
@@ -121,6 +133,7 @@ def take_twin_options(
     change = verify_change.take_change(given, twin=given["twin"], upgrade=upgrade)
     values = {name: given.pop(name) for name in ("shell", "twin_limit", "twin_cache")}
     suites = values["testinfra"] = given.pop("testinfra", ())
+    races = values["races"] = bool(given.pop("races", False))
     if not given.pop("twin"):
         if stray := next((name for name, value in values.items() if value), None):
             raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
@@ -130,4 +143,6 @@ def take_twin_options(
 
     limit = parse_limit(values["twin_limit"], upgrade=upgrade)
     kept = cache_directory(values["twin_cache"])
-    return TwinOptions(values["shell"], limit, kept, upgrade, release or "", change, suites, engine)
+    return TwinOptions(
+        values["shell"], limit, kept, upgrade, release or "", change, suites, engine, races
+    )

@@ -41,6 +41,7 @@ class Status:
     def of(cls, trial: Trial) -> Self:
         """Read a trial that runs in another thread."""
         lost = [redact(it.explanation) for it in (*trial.losses,) if it.lack is None]
+        lost += (entry.race.describe() for entry in (trial.races.confirmed if trial.races else ()))
         fetched = trial.cache.fetched if trial.cache else 0
         return cls(trial.name, trial.stage, trial.seconds, fetched, lost)
 

@@ -22,6 +22,8 @@ from blackstart.twin.change.trial import ChangeTrial
 from blackstart.twin.coverage import assess_twin, coverage_document
 from blackstart.twin.guests.trials import boot_guests
 from blackstart.twin.loss import BOOTS, CLAIMS
+from blackstart.twin.races.report import summary_lines
+from blackstart.twin.races.trial import find_races
 from blackstart.twin.trial import Settings, Trial
 from blackstart.twin.upgrade import findings as upgrade_findings
 from blackstart.twin.upgrade.modifying import ModifyingTrial
@@ -40,6 +42,7 @@ def new_settings(options: TwinOptions, inventory: Inventory, records: Path, echo
         echo(f"twin      {qemu}; the host's disks are only read")
         return qemu
 
+    is_of_change = options.upgrade or options.change is not None
     return Settings(
         inventory=inventory,
         find_emulator=find_emulator,
@@ -51,6 +54,7 @@ def new_settings(options: TwinOptions, inventory: Inventory, records: Path, echo
         },
         limit=options.limit,
         keep_blocks=options.cache,
+        find_races=partial(find_races, is_of_change=is_of_change) if options.races else None,
         boot_guests=boot_guests,
     )
 
@@ -100,6 +104,9 @@ def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: s
     changed = [trial for trial in trials if isinstance(trial, ChangeTrial)]
     for each in changed:
         documents[each.name]["change"] = change_findings.document(each)
+    races = tuple(trial.races for trial in trials if trial.races is not None)
+    for test in races:
+        documents[test.host]["races"] = test.model_dump(mode="json", exclude={"host"})
     return Twins(
         findings=(
             *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
@@ -111,7 +118,9 @@ def result_of(trials: Sequence[ModifyingTrial], options: TwinOptions, command: s
             *map(findings.summary, trials),
             *(line for trial in upgraded for line in upgrade_findings.summary(trial)),
             *(line for trial in changed for line in change_findings.summary(trial)),
+            *(line for test in races for line in summary_lines(test)),
         ),
+        races=races,
         booted=any(trial.boots for trial in trials),
         screenshots={it.name: it.screenshot for it in trials if it.screenshot},
         document={"twins": documents},
@@ -144,6 +153,7 @@ def merge(results: Iterable[Twins]) -> Twins:
         findings=tuple(it for part in parts for it in part.findings),
         lines=tuple(it for part in parts for it in part.lines),
         document={"twins": {k: it for part in parts for k, it in part.document["twins"].items()}},
+        races=tuple(test for part in parts for test in part.races),
         booted=any(part.booted for part in parts),
         screenshots={k: it for part in parts for k, it in part.screenshots.items()},
     )

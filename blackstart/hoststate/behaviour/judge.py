@@ -99,7 +99,7 @@ def judge_services(comparison: Comparison, pairs: Sequence[ServicePair]) -> None
                 reason = "the copy lacks the other machines or the devices that it uses"
                 comparison.add_gap(pair.owner, "its behaviour", reason)
             signs = kept
-        elif comparison.rules.isolated:
+        elif comparison.rules.isolated and pair.owner not in comparison.rules.self_contained:
             # Other hardware and a missing network cause errors of every kind.
             signs = [replace(s, strength=Strength.WEAK) if s.error else s for s in signs]
         _report(pair, signs)
@@ -112,7 +112,7 @@ def _cut_off(pairs: Sequence[ServicePair]) -> set[str]:
         for pair in pairs
         if any(map(is_remote, pair.was.connections.values()))
         or any(file.kind == "device" or file.is_remote for file in pair.was.files.values())
-        or any(e.category == "network" for e in new_errors(pair.old, pair.new, pair.owner).values())
+        or _may_miss_network(pair)
     }
     while clients := {
         pair.owner
@@ -122,6 +122,13 @@ def _cut_off(pairs: Sequence[ServicePair]) -> set[str]:
     }:
         owners |= clients
     return owners
+
+
+def _may_miss_network(pair: ServicePair) -> bool:
+    if pair.owner in pair.comparison.rules.self_contained:
+        return False
+    errors = new_errors(pair.old, pair.new, pair.owner).values()
+    return any(error.category == "network" for error in errors)
 
 
 def _add_gaps(pair: ServicePair) -> None:

@@ -10,6 +10,7 @@ from blackstart.model.finding import Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.measurements import mask_measurements
 from blackstart.model.printable import printable
+from blackstart.model.races import RACES
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.monitoring.message import LINE, TITLE, Message, shorten
@@ -80,8 +81,11 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     body = [printable(it if it.startswith("  ") else shorten(it, LINE)) for it in lines]
     if verdict is not Verdict.PASS or compared.new:
         command = command_line("verify", inventory=after.inventory)
-        twin = " --twin" * any(it.is_of_twin for it in compared.problems)
-        body.append(f"Details: {command}{twin}")
+        if any(finding.is_of_twin for finding in compared.problems):
+            command += " --twin"
+        if any(finding.check == RACES for finding in compared.problems):
+            command += " --races"
+        body.append(f"Details: {command}")
     return Message(verdict, shorten(printable(title), TITLE), "\n".join(body))
 
 

@@ -90,7 +90,7 @@ class ChangeTrial(ModifyingTrial):
 
     def _change_and_compare(self, earlier: Sequence[Loss]) -> None:
         # This login stays open, so that it can still find the cause if new ones are refused.
-        with self._session() as session:
+        with self.session() as session:
             apt = self._download(session)
             before = effects.read(session)
             unanswered = Counter(self.machine.network.unanswered)
@@ -201,7 +201,7 @@ class ChangeTrial(ModifyingTrial):
         self._has_rebooted_itself = True
         self.machine.restart()
         self.boots.append(self.BOOT_KIND)
-        loss = self._boot().wait_until_started()
+        loss = self.new_boot().wait_until_started()
         if loss is not None and not self.machine.has_stopped():
             raise Stuck(loss)
         return True
@@ -231,7 +231,7 @@ class ChangeTrial(ModifyingTrial):
     def _compare_running(self) -> Outcome:
         """Compare the twin with its host. The change may still reboot it, or cut ssh off."""
         for _ in range(MOST_COMPARISONS):
-            if (outcome := self._boot().follow()).logged_in:
+            if (outcome := self.new_boot().follow()).logged_in:
                 return self._record(outcome)
             self._await_login()
         raise Unproven("the changed twin keeps losing its ssh login")

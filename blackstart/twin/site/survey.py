@@ -131,7 +131,7 @@ def _read_all(
 def _read_node(inventory: Inventory, runner: CommandRunner, name: str) -> Original:
     host = describe(runner, name)
     if not host.segments:
-        raise Unproven("it has no address on a wired NIC, and a twin has no Wi-Fi")
+        raise Unproven("the host has no address on a wired NIC, and a twin has no Wi-Fi")
     guests = {}
     if inventory.nodes[name].api is not None or inventory.guests_of(name):
         for guest in list_running_guests(inventory, runner, name):

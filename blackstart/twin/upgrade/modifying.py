@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Future
-from contextlib import closing, contextmanager
 from typing import ClassVar
 
-from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.suites.model import Hosts, Suite, SuiteRun
 from blackstart.suites.run import run_suite
-from blackstart.twin.boot import Expected, Outcome, twin_target
-from blackstart.twin.trial import EMULATION_FACTOR, Trial
-from blackstart.twin.upgrade.session import Session
+from blackstart.twin.boot import Expected, Outcome
+from blackstart.twin.trial import Trial
 
 
 class ModifyingTrial(Trial):
@@ -48,24 +45,10 @@ class ModifyingTrial(Trial):
         known = Hosts.from_inventory(self.settings.inventory, [self.name])
         aliases = {alias: name for alias, name in known.aliases.items() if name == self.name}
         hosts = Hosts(aliases, known.defaults)
-        with self._session() as session:
+        with self.session() as session:
             return [run_suite(session.runner, suite, hosts) for suite in self.suites]
 
     def follow(self, kind: str, newer: Future[Expected] | None = None) -> Outcome:
         """Follow the boot that has just begun."""
         is_modified = self._rebooting and kind == "reboot"
         return super().follow(self.BOOT_KIND if is_modified else kind, newer)
-
-    @contextmanager
-    def _session(self) -> Iterator[Session]:
-        """Log in to the twin. A modification never uses the runner of the real host."""
-        machine = self.machine
-        with closing(SshRunner({self.name: twin_target(machine, self.expected)})) as runner:
-            yield Session(
-                runner,
-                self.name,
-                self._target.address,
-                report=lambda stage: setattr(self, "stage", stage),
-                has_stopped=machine.has_stopped,
-                slowness=1 if machine.plan.emulator.kvm else EMULATION_FACTOR,
-            )

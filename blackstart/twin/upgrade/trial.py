@@ -72,7 +72,7 @@ class UpgradeTrial(ModifyingTrial):
     def _install(self, before: Sequence[Loss]) -> bool:
         """Upgrade the twin, and report whether it should reboot."""
         budget_s = self.settings.inventory.rehearse.upgrade_budget
-        with self._session() as session:
+        with self.session() as session:
             if self.release:
                 switch_release(session, self.release, paced(budget_s) * session.slowness)
             upgrade = self.upgrade = install.plan(session)
@@ -143,7 +143,7 @@ class UpgradeTrial(ModifyingTrial):
                     text = f"the kernel of {package.name} was not booted"
                     yield Loss(UPGRADE_BOOTS, package.name, text, lack=OTHER_KERNEL)
             return
-        with self._session() as session:
+        with self.session() as session:
             now = StateReader(session.runner, self.name, parts=("system",)).read()
             supported = devices.supported(session, self._supported)
         if now.system.value is None:

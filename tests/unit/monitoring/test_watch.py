@@ -471,6 +471,7 @@ def test_watch_status_server_serves_no_files_and_rejects_unknown_host_headers(si
         (["enable", "--on", "25:00"], "--on '25:00'"),
         (["enable", "--on", "04:30\nExecStart=x"], "time of day"),
         (["enable", "--twin-limit", "1G"], "--twin"),
+        (["enable", "--races"], "--races needs a twin"),
         (["enable", "--twin", "--twin-limit", "much"], "much"),
         (["serve", "--listen", "8080"], "an IP address and a port"),
         (["serve", "--listen", "127.0.0.1:99999"], "an IP address and a port"),

@@ -82,6 +82,21 @@ def table(*rows):
     row("site's host a day later", "loss", MQTT, later=DAY, peers={"192.0.2.20": "hub"}),
     row("twin", "quiet", MQTT, isolated=True),
     row("local peer in a twin", "loss", connected(1883, "127.0.0.1"), isolated=True),
+    row(
+        "network error in a twin",
+        "quiet",
+        connected(1883, "127.0.0.1"),
+        logging(REFUSED),
+        isolated=True,
+    ),
+    row(
+        "network error only in a delayed boot",
+        "loss",
+        connected(1883, "127.0.0.1"),
+        logging(REFUSED),
+        isolated=True,
+        self_contained={APP},
+    ),
     row("backup", "warning", MQTT, older=True),
 )
 def test_missing_connection_is_a_loss_only_if_the_service_had_kept_it_open_permanently(

@@ -60,7 +60,7 @@ class Scripted(module.ChangeTrial):
         losses, assessment = self.expected.baseline.compare(state)
         return Outcome(tuple(losses), assessment=assessment)
 
-    def _session(self):
+    def session(self):
         log = self.script.get("sshd_log", "")
         return nullcontext(SimpleNamespace(slowness=1, runner=None, run_once=lambda *_: log))
 
@@ -73,7 +73,7 @@ class Scripted(module.ChangeTrial):
         if error := self.script.get("login"):
             raise error
 
-    def _boot(self):
+    def new_boot(self):
         return SimpleNamespace(
             follow=lambda: self.compare(self.state),
             wait_until_started=lambda: self.script.get("own_boot"),

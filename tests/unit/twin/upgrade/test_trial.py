@@ -100,7 +100,7 @@ def run(monkeypatch):
                 ),
                 "expected": SimpleNamespace(baseline=states.baseline()),
                 "reboot": reboot,
-                "_session": lambda: nullcontext(SimpleNamespace(slowness=1, runner=None)),
+                "session": lambda: nullcontext(SimpleNamespace(slowness=1, runner=None)),
                 **attributes,
             }
         )
@@ -264,7 +264,7 @@ def test_upgrade_session_connects_to_the_twin_and_never_to_the_real_host(tmp_pat
             plan=parts.plan(EMULATED, parts.host()),
             has_stopped=bool,
         )
-        with trial._session() as session, pytest.raises(DriverError):
+        with trial.session() as session, pytest.raises(DriverError):
             session.runner.run("nas", "true", timeout_s=30)
         with pytest.raises(BlockingIOError):
             host.accept()

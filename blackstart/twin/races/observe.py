@@ -1,0 +1,120 @@
+"""Compare a delayed boot with an ordinary one, and name the consumers that did not recover."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from blackstart.hoststate import logs
+from blackstart.hoststate.assessment import EVIDENCE_LINES
+from blackstart.hoststate.behaviour.errors import new_errors
+from blackstart.hoststate.causes import owner_of
+from blackstart.hoststate.changes import ANY_CONTAINER
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.startup.dependencies import mount_holding, name_servers
+from blackstart.hoststate.startup.symptoms import suspects_of
+from blackstart.hoststate.subjects.mounts import mount_unit
+from blackstart.model.races import NAMES
+from blackstart.twin.blame.examiner import clean
+from blackstart.twin.comparison import Baseline
+from blackstart.twin.loss import GUESTS, Loss
+from blackstart.twin.races.holds import Journal
+from blackstart.twin.races.model import Failure, Observation, Round
+
+_STARTED_PARTS = ("units", "user_units", "containers", "podman")
+
+
+@dataclass(frozen=True, slots=True)
+class Control:
+    """A twin's last boot without a delay. What that has lost is not the result of a race.
+
+    Attributes:
+        known: The keys of its losses.
+        stopped: The units and containers that did not run.
+    """
+
+    baseline: Baseline
+    known: frozenset[tuple[str, str]]
+    stopped: frozenset[str]
+
+    @classmethod
+    def of(cls, baseline: Baseline, twin: HostState, losses: Iterable[Loss]) -> Control:
+        """Describe the boot that led to the state ``twin``, and to these losses."""
+        # What the shutdown has killed is a result of the previous round.
+        baseline = replace(baseline, omit=(*baseline.omit, "killed"))
+        old, new = baseline.state.behaviour.value, twin.behaviour.value
+        if old is not None and new is not None:
+            self_contained = frozenset(
+                owner
+                for owner in old.services.keys() & new.services.keys()
+                if all(
+                    error.category != "network" for error in new_errors(old, new, owner).values()
+                )
+            )
+            baseline = replace(baseline, self_contained=self_contained)
+        known = [*losses, *baseline.compare(twin)[0]]
+        problems = (problem for loss in known for problem in (loss.problem, *loss.consequences))
+        stopped = {
+            owner_of(problem) for problem in problems if problem and problem.part in _STARTED_PARTS
+        }
+        return cls(baseline, frozenset(loss.key for loss in known), frozenset(stopped - {""}))
+
+    def is_new(self, loss: Loss) -> bool:
+        """Return whether a delay may have caused a loss."""
+        is_minor = loss.lack is not None and loss.lack.minor
+        return not (is_minor or loss.key in self.known or consumer_of(loss) in self.stopped)
+
+
+def consumer_of(loss: Loss) -> str:
+    """Return the unit or container that has a loss, if there is one."""
+    owner = owner_of(loss.problem) if loss.problem and loss.check != GUESTS else ""
+    return "" if owner == ANY_CONTAINER else owner
+
+
+def observe(
+    plan: Round,
+    journal: Journal,
+    losses: Sequence[Loss],
+    log: Mapping[str, Sequence[str]],
+    state: HostState,
+) -> Observation:
+    """Combine the order of a boot with its new losses; ``log`` has the lost consumers' messages."""
+    topology, failures = journal.topology, {}
+    lost = {unit: (f"{unit} has failed", False) for unit in journal.marked("rescued")}
+    for loss in sorted(losses, key=lambda loss: loss.lack is not None):
+        if consumer := consumer_of(loss):
+            lost.setdefault(consumer, (clean(loss.text), loss.lack is not None))
+    for consumer, (text, is_inconclusive) in lost.items():
+        lines = [*map(clean, log.get(consumer, ()))]
+        failures[consumer] = Failure(
+            ": ".join(filter(None, (text, logs.best_line(lines)))),
+            tuple(lines[-EVIDENCE_LINES:]),
+            journal.gave_up_s(consumer),
+            is_inconclusive,
+            journal.released_at - (journal.started_at(consumer, is_lost=True) or 0),
+            _mentioned(lines, consumer, state).union(
+                *(_needed(loss, state) for loss in losses if consumer_of(loss) == consumer)
+            ),
+        )
+    names = {*topology.consumers, *journal.timeline.attempts, *failures}
+    affected = {owner_of(problem) for loss in losses for problem in loss.consequences}
+    return Observation(
+        late=frozenset(filter(journal.is_late, topology.delayed_by(plan.held))),
+        early=frozenset(name for name in names if journal.is_early(name, is_lost=name in failures)),
+        waiting=frozenset(filter(journal.is_waiting, names)),
+        failures=failures,
+        affected=frozenset(affected - failures.keys()),
+        other_losses=tuple(clean(loss.text) for loss in losses if not consumer_of(loss)),
+    )
+
+
+def _needed(loss: Loss, state: HostState) -> Iterator[str]:
+    """Yield the peers and mounts that a loss is about."""
+    for need in loss.problem.needs if loss.problem else ():
+        point = mount_holding(need.removeprefix("path "), state) if need.startswith("path ") else ""
+        yield mount_unit(point) if point else need
+
+
+def _mentioned(log: Sequence[str], consumer: str, state: HostState) -> frozenset[str]:
+    names = {suspect.provider for line in log for suspect in suspects_of(line, consumer, state)}
+    return frozenset(names.union(name_servers(state)) if NAMES in names else names)

@@ -1,0 +1,84 @@
+"""``--races`` from the command line to the verdict."""
+
+import pickle
+from pathlib import Path
+
+import pytest
+
+from blackstart.cli import verify, verify_twin, watch
+from blackstart.cli.twins.options import TwinOptions
+from blackstart.cli.twins.trials import merge, no_twin, result_of
+from blackstart.twin.races.search import Search
+from blackstart.twin.races.trial import RaceTrial
+from blackstart.twin.trial import Trial
+from tests.unit.twin.races import world
+from tests.unit.twin.races.world import APP, REDIS
+from tests.unit.verification.home import scripted_home
+
+RACE = "app.service does not recover if redis.service starts 45 s late"
+
+
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    """A site whose twins skip their usual boots. ``home.trials`` collects them."""
+
+    def run(trial):
+        site.trials.append(trial)
+        trial.settings.find_races(trial)
+
+    with scripted_home(tmp_path) as site, monkeypatch.context() as patch:
+        site.trials = []
+        patch.setattr(verify, "boot_twins", verify_twin.boot_twins)
+        patch.setattr(Trial, "_run", run)
+        yield site
+
+
+@pytest.fixture
+def model(monkeypatch):
+    """Replace the delayed boots with a model of a host that has one race."""
+    host = world.World(world.home(uses=[(APP, REDIS)], gaps=("/mnt/nas",)), {(APP, REDIS)})
+    monkeypatch.setattr(
+        RaceTrial, "_prepare", lambda self: setattr(self, "_search", Search(host.topology))
+    )
+    monkeypatch.setattr(
+        RaceTrial, "_run_round", lambda self, plan: self._search.record(host.boot(plan))
+    )
+    return host
+
+
+def test_race_is_no_go_until_it_is_fixed(home, model):
+    result = home.run("verify --twin --races")
+    text = " ".join(result.stdout.split())
+    assert result.exit_code == 1
+    assert RACE in result.stderr
+    for part in (RACE, f"After={REDIS}", "the twin recovered", "not tested for races: /mnt/nas"):
+        assert part in text
+    model.topology = model.topology.with_orderings([(APP, REDIS)])
+    assert home.run("verify --twin --races").exit_code == 0
+
+
+def test_twin_without_login_leaves_races_unproven(home):
+    result = home.run("verify --twin --races")
+    assert result.exit_code == 3
+    assert "the test for races did not finish" in result.stdout
+
+
+@pytest.mark.usefixtures("model")
+def test_race_of_a_changed_twin_is_not_recorded(home, tmp_path):
+    (tmp_path / "change.sh").write_text("true\n")
+    assert home.run(f"verify --twin --races --change-script {tmp_path}/change.sh").exit_code == 1
+    assert APP not in home.run("verify").stdout
+
+
+@pytest.mark.usefixtures("model")
+def test_result_survives_the_transfer_from_a_dask_worker(home):
+    home.run("verify --twin --races")
+    options = TwinOptions(False, 1 << 30, None, engine="dask://127.0.0.1:1", races=True)
+    sent = pickle.loads(pickle.dumps(result_of(home.trials, options, "verify")))
+    assert options.local_reason is None
+    assert merge([sent, no_twin("other", "no login")]).races[0].confirmed[0].race.describe() == RACE
+
+
+def test_watch_passes_the_option_to_its_scheduled_runs():
+    options = {"twin": "weekly", "races": True, "twin_limit": None, "twin_cache": None}
+    assert "--races" in watch._build_run_command(Path("home.yaml"), "04:30", options)
