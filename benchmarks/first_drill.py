@@ -3,7 +3,7 @@
     tox -e bench -- first_drill NAME DRILLS COMMAND...
 
 ``COMMAND`` runs drills on the rack, in a clean clone, and leaves their evidence in the directory
-``DRILLS``. ``NAME`` is ``before`` (``tox -e drill`` at 776cf72b), ``rack`` (only the first of those
+``DRILLS``. ``NAME`` is ``earlier`` (``tox -e drill`` at 776cf72b), ``rack`` (the first of those
 drills, now) or ``demo`` (``tox -e demo``). Run all three in a row on an idle computer, as root.
 """
 
@@ -24,7 +24,7 @@ import results
 
 from blackstart.drivers.time import every
 
-NAMES = ("before", "rack", "demo")
+NAMES = ("earlier", "rack", "demo")
 REAL_VERDICT = re.compile(r"PASS +test_")
 SAMPLE_S = 3.0
 

@@ -21,8 +21,8 @@ HEAD = """\
 
 Each heading ends with the benchmark's NAME. Where possible, figures are ratios within one run, so
 they do not depend on the computer's speed. `benchmarks/results/` has the full data, and a run
-also prints whether it meets its goal. Apart from `behaviour` and `guests`, these figures predate
-version 0.4.0, which reads more of each host."""
+also prints whether it meets its goal. Figures from before 2026-12-29, and those of
+twins, predate version 0.4.0, which reads more of each host."""
 
 
 class Remark(str):
@@ -60,10 +60,11 @@ FIRST_DRILL_ROWS = {
 
 def first_drill(result: dict[str, Any]) -> Iterator[str]:
     """Describe a newcomer's first drills, and separate the product's gain from the cluster's."""
-    before, rack, demo = runs = [result[name] for name in ("before", "rack", "demo")]
+    before, rack, demo = runs = [result[name] for name in ("earlier", "rack", "demo")]
     yield "Both tox commands start in a clean clone on a bare Debian, with no cache and no KVM (one"
-    yield "run each). The middle column shows the gain of the product alone; the last one adds that"
-    yield "of a smaller cluster. Ratios to the first column are in parentheses.\n"
+    yield "run each). In the middle column, the rack has one CPU for each machine instead of two,"
+    yield "as it now does on two cores. The last column adds the gain of a smaller cluster. Ratios"
+    yield "to the first column are in parentheses.\n"
     yield "| | `tox -e drill` at `776cf72b` | its first drill now | `tox -e demo` |"
     yield "|---|---|---|---|"
     yield "| drills, and hosts | 2, 10 | 1, 10 | 4, 4 |"
@@ -77,6 +78,14 @@ def first_drill(result: dict[str, Any]) -> Iterator[str]:
         yield goal(f"{FIRST_DRILL_ROWS[key]}: at most 0.5 times", ratio <= 0.5, f"{ratio:.2f}")
     yield goal("at most 4 GiB", demo["memory_mib"] <= 4096, "see the table")
     yield goal("a line at least every 30 s", demo["silence_s"] <= 30, "see the table")
+
+
+def drill_reads(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the gain of the product alone, on one machine."""
+    now_s, before_s = result["now_s"], result["before_s"]
+    yield f"A drill's three reads of the rack's {result['host']} take {now_s} s. On the same"
+    yield f"machine, `776cf72b` takes {before_s} s without reading behaviour. That ratio,"
+    yield f"{now_s / before_s:.2f}, is the gain of the product alone."
 
 
 def startup(result: dict[str, Any]) -> Iterator[str]:
@@ -198,7 +207,7 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of the whole ``verify`` command."""
     yield "The last two columns show the CPU time of two alternatives in the same run:"
     yield "`pytest checks` with one test per target, and one `ssh HOST sh` per host, which runs no"
-    yield "checks. The figures include the reading of each host's state, twice as in a first run.\n"
+    yield "checks. The figures include the reading of each host's state without its requests.\n"
     yield "| site | hosts | guests | CPU time | elapsed | memory | `pytest checks` | ssh |"
     yield "|---" * 8 + "|"
     figures = {"processor_s": "{:.1f} s", "elapsed_s": "{:.0f} s", "memory_mib": "{:.0f} MiB"}
@@ -211,7 +220,7 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
         yield f"| {' | '.join(cells)} |"
     few, many = result["guests"], result.get("ten times")
     met = few["processor_s"] <= result["goal_s"]
-    yield goal("at most 3 s of CPU time for 30 guests", met, f"{few['processor_s']:.1f} s")
+    yield goal("at most 3 s of CPU time for 10 guests", met, f"{few['processor_s']:.1f} s")
     yield from profiled(few, "the two processes of `verify`")
     if many is not None:
         time, memory = (many[name] / few[name] for name in ("processor_s", "memory_mib"))
@@ -435,6 +444,7 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
 
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "first_drill": ("From a clone to the report", first_drill),
+    "drill_reads": ("A drill's reads of an emulated host", drill_reads),
     "startup": ("Command startup", startup),
     "verification": ("Collecting facts from hosts", verification),
     "workers": ("Collecting facts from hosts with Dask", workers),

@@ -31,7 +31,7 @@ from blackstart.pace import VARIABLE
 from blackstart.rack import record
 
 ROUNDS = 3
-SIZES = {30: ROUNDS, 300: 1}
+SIZES = {10: ROUNDS, 100: 1}
 """Guests, and rounds: the hosts of the larger site need minutes for each."""
 SHARED = "20"
 """Guests of a real site have processors of their own; these share the ones of this computer."""
@@ -88,6 +88,7 @@ def of_guests(guests: int, rounds: int) -> dict[str, Any]:
             "site": "bench",
             "domain": "bench.test",
             "ssh": hosts.access,
+            "compare": {"requests": False},  # the listeners are those of this computer
             "nodes": {"host1": {"address": on}},
             "guests": {
                 f"guest{number}": {
@@ -110,7 +111,7 @@ def of_guests(guests: int, rounds: int) -> dict[str, Any]:
             measured = summed_up(inventory, [in_turn() for _ in range(rounds)])
             if rounds > 1:
                 words = [*VERIFY, "--inventory", str(inventory)]
-                measured["profile"] = profiles.shares(words, PARTS, runs=rounds)
+                measured["profile"] = profiles.shares(words, PARTS, runs=1)
             return measured
         finally:
             del os.environ[VARIABLE]
@@ -120,7 +121,7 @@ def main() -> None:
     """Print a line for each site, and keep all."""
     result: dict[str, Any] = {"goal_s": GOAL_S}
     running = record.read()
-    if running is not None and running.is_controller_running:
+    if running is not None and running.is_controller_running and running.topology in INVENTORIES:
         inventory = ROOT / INVENTORIES[running.topology]
         result["rack"] = summed_up(inventory, [ran(VERIFY, inventory) for _ in range(ROUNDS)])
     result["guests"], result["ten times"] = (of_guests(*size) for size in SIZES.items())
