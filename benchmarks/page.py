@@ -334,6 +334,24 @@ def twin_command(command: dict[str, float], floor_s: float) -> Iterator[str]:
     )
 
 
+def races(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the boots that ``--races`` adds to those of a plain twin."""
+    yield "The planner runs against a model of a home server with chains of three services."
+    yield "A plain twin boots twice; the table has the further boots.\n"
+    yield "| Services | Providers | Pairs (untested) | Boots if healthy | Races | Boots with them |"
+    yield "|---|---|---|---|---|---|"
+    for services, row in result["planner"].items():
+        yield (
+            f"| {services} | {row['providers']} | {row['pairs']} ({row['untested']}) "
+            f"| {row['boots']} | {row['races']} | {row['boots_with_races']} |"
+        )
+    if run := result.get("command"):
+        yield f"\nThe command took {run['boots']} boots and {run['seconds']} s, of which the plain"
+        yield f"twin took {run['plain_boots']} boots and {run['plain_s']} s; {run['emulator']}."
+    else:
+        yield "\nThe time of the whole command has not been measured."
+
+
 def sibling(result: dict[str, Any]) -> Iterator[str]:
     """Describe the boot of a guest's twin."""
     local, remote = result["local_s"], result["twin_s"]
@@ -460,6 +478,7 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),
     "twin": ("Booting a twin", twin),
+    "races": ("Finding boot races", races),
     "sibling": ("Booting a guest's twin", sibling),
 }
 
