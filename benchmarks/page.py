@@ -219,8 +219,8 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
         cells += (form.format(of[name]) if name in of else "" for name, form in figures.items())
         yield f"| {' | '.join(cells)} |"
     few, many = result["guests"], result.get("ten times")
-    met = few["processor_s"] <= result["goal_s"]
-    yield goal("at most 3 s of CPU time for 10 guests", met, f"{few['processor_s']:.1f} s")
+    used_s = (many or few)["processor_s"]
+    yield goal("at most 3 s of CPU time for 30 guests", used_s <= result["goal_s"], f"{used_s} s")
     yield from profiled(few, "the two processes of `verify`")
     if many is not None:
         time, memory = (many[name] / few[name] for name in ("processor_s", "memory_mib"))

@@ -31,7 +31,7 @@ from blackstart.pace import VARIABLE
 from blackstart.rack import record
 
 ROUNDS = 3
-SIZES = {10: ROUNDS, 100: 1}
+SIZES = {3: ROUNDS, 30: 1}
 """Guests, and rounds: the hosts of the larger site need minutes for each."""
 SHARED = "20"
 """Guests of a real site have processors of their own; these share the ones of this computer."""

@@ -119,7 +119,9 @@ def test_slow_container_is_blamed_unless_it_has_moved_or_still_refuses(
         return host(services, boot_id, **engines(db={"addresses": (at,)}))
 
     before = shop("first", "172.18.0.2", **connected(5432, "172.18.0.2", peer="container db"))
-    after = shop("second", address, log=[("dial 172.18.0.2:5432: Connection refused", last_error_s)])
+    after = shop(
+        "second", address, log=[("dial 172.18.0.2:5432: Connection refused", last_error_s)]
+    )
     result = assess("nas", before, after)
     timeline = parse_timeline(journal((APP, "started", NOW - 100)), after)
     assert result.losses
