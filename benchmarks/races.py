@@ -16,9 +16,9 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import results
-from blackstart.model.races import NETWORK
 
 from blackstart.loader.inventory import load
+from blackstart.model.races import NETWORK
 from blackstart.runtime.invocation import module_command
 from blackstart.twin.races.trial import BOOT_KIND, SURVEYING
 from tests.unit.twin.races.world import AFTER, REDIS, World, home

@@ -4,8 +4,8 @@ import subprocess
 from dataclasses import replace
 
 import pytest
-from blackstart.model.races import NETWORK
 
+from blackstart.model.races import NETWORK
 from blackstart.twin.races.fixes import UNITS, propose_fixes
 from blackstart.twin.races.model import Failure, Kind, Provider
 from blackstart.verification.fixes import with_sudo

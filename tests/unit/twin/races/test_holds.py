@@ -4,10 +4,10 @@ import os
 import subprocess
 
 import pytest
-from blackstart.hoststate.startup.timeline import Attempt, Timeline
-from blackstart.model.races import NETWORK
 
 from blackstart.errors import Unproven
+from blackstart.hoststate.startup.timeline import Attempt, Timeline
+from blackstart.model.races import NETWORK
 from blackstart.twin.races.holds import SH, Journal
 from tests.unit.twin.parts import wait_until
 from tests.unit.twin.races.world import APP, REDIS, home

@@ -2,11 +2,10 @@
 
 import subprocess
 
-from blackstart.hoststate.startup.ordering import Ordering
-from blackstart.model.races import NETWORK
-
 from blackstart.hoststate.behaviour.model import Behaviour, Connection, Listening, Service
 from blackstart.hoststate.model import Container, Interface, Listener, Mount, Unit
+from blackstart.hoststate.startup.ordering import Ordering
+from blackstart.model.races import NETWORK
 from blackstart.twin.races.model import Kind
 from blackstart.twin.races.observe import Control, consumer_of
 from blackstart.twin.races.survey import SH, Survey

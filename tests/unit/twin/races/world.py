@@ -3,7 +3,6 @@
 from dataclasses import dataclass, field
 
 from blackstart.model.races import NETWORK
-
 from blackstart.twin.races.model import Failure, Kind, Observation, Provider, Topology
 from blackstart.twin.races.search import Search
 
