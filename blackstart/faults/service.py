@@ -72,8 +72,6 @@ class ServiceRestart(HostFault):
     units: tuple[str, ...]
     name: str = "service-restart"
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
-    _healed: dict[str, Daemon] = field(default_factory=dict, init=False, repr=False, compare=False)
-    """The processes that have already run together for long enough, before a follow-up fault."""
 
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return a step for each unit. Raises ``Rejected`` as ``find_service_units`` does.
@@ -132,14 +130,13 @@ class ServiceRestart(HostFault):
             down = [f"{name} is {it.state}" for name, it in daemons.items() if it.state != "active"]
             if down:
                 return (Final if now - failed_since >= FAILED_S else Proof)(False, ", ".join(down))
-            if now - changed_at < steady_s and daemons != self._healed:
+            if now - changed_at < steady_s:
                 return Proof(False, f"the daemons have not yet run together for {steady_s:.0f} s")
             return Proof(True, f"{self.target}: a new process runs for {', '.join(daemons)}")
 
         bound_s = self._start_timeout_s(site) + steady_s
         proof = poll_until_proven(site, check_running, bound_s=bound_s, host=self.target)
         if proof.holds:
-            self._healed.update(last)
             return proof
         waited_s = site.clock.monotonic() - began_at
         causes = self._find_causes(site, plan, last, waited_s + END_S)

@@ -160,16 +160,3 @@ def test_maas_restart_passes_when_maas_agent_fails_at_first_but_recovers_in_time
 
     host.shell.rules["systemctl show"] = show
     assert fault.prove_healed(replace(host.site, twin=True), plan).holds
-
-
-@pytest.mark.parametrize(
-    ("daemons", "waits_again"), [("regiond 1\n", False), ("regiond 2\n", True)]
-)
-def test_maas_daemons_repeat_their_hold_time_only_if_a_process_has_changed(daemons, waits_again):
-    host, fault = host_with("snap.maas.pebble"), restart_service("a1", *MAAS)
-    host.shell.rules[LIST_SNAP_DAEMONS] = "regiond 1\n"
-    plan, clock = fault.plan(host.site), host.site.clock
-    assert fault.prove_healed(host.site, plan).holds
-    host.shell.rules[LIST_SNAP_DAEMONS], began = daemons, clock.monotonic()
-    assert fault.prove_healed(host.site, plan).holds
-    assert (clock.monotonic() - began >= 10) is waits_again
