@@ -61,7 +61,7 @@ class ServiceTimer:
     ) -> Iterator[HostOutages]:
         """Yield each host's outages. ``held_s`` and its ``later_s`` were deliberate downtime.
 
-        The start of a host's unit that the drill has ``restarted`` later on is no recovery time.
+        ``restarted`` maps a host to a unit that the drill itself restarted, which is not timed.
         """
         inventory = self.site.inventory
         for name, readings in self.readings.items():
