@@ -350,16 +350,16 @@ class Run:
 
     def await_recovery_and_judge(self, invariants: tuple[Invariant, ...]) -> tuple[Judgement, ...]:
         """Wait for recovery, evaluate the invariants, close the journal and return the results."""
-        bit = not self._log.verdicts
+        bit, confirmed_at = not self._log.verdicts, None
         try:
             if bit:
                 with self._clock.watching_abort_conditions(self._halted):
-                    self._wait_for_recovery()
+                    confirmed_at = self._wait_for_recovery()
         except DrillAborted as error:
             self.record_error(error)
             self._report_errors()
             bit = False
-        self._stop_probes()
+        self._stop_probes(confirmed_at)
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
             bit = bit and self._wait_for_hosts_and_suites(judging)
@@ -454,7 +454,8 @@ class Run:
         self._report_errors()
         self._log.close()
 
-    def _wait_for_recovery(self) -> None:
+    def _wait_for_recovery(self) -> float | None:
+        """Wait for the probed targets, and return the time at which the result was certain."""
         plan, clock = self._plan, self._clock
         counted_from = self._began_at + (self._withheld_s or 0.0)
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
@@ -487,10 +488,11 @@ class Run:
             self._missing, self._stopped_guests = ended.missing, tuple(ended.lost)
             for reason in ended.lost.values():
                 self._log.note(reason)
+        return ended.confirmed_at
 
-    def _stop_probes(self) -> None:
+    def _stop_probes(self, ended_at: float | None = None) -> None:
         if not self._watch.stopped:
-            self._ended_at = self._clock.monotonic()
+            self._ended_at = self._clock.monotonic() if ended_at is None else ended_at
             self._watch.stop()
 
     def _build_evidence(self, after: SiteFacts) -> Evidence:

@@ -16,6 +16,7 @@ from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import DriverError
 from blackstart.model.guest_ids import hypervisor_of, identity
 from blackstart.model.subjects import guest_hosting_subject
+from blackstart.probes.runner import ProbeRunner
 from blackstart.safety.terms import Note, NoteKind
 
 POLL_S = 1.0
@@ -29,11 +30,13 @@ class Recovery:
     """The result of waiting for recovery.
 
     ``missing`` has the subjects that did not recover, and ``lost`` maps each guest that will not
-    come back to the reason.
+    come back to the reason. ``confirmed_at`` is the time up to which every request has its
+    result, unless the wait timed out.
     """
 
     missing: tuple[str, ...]
     lost: Mapping[str, str] = field(default_factory=dict)
+    confirmed_at: float | None = None
 
 
 @dataclass
@@ -63,10 +66,17 @@ class RecoveryWait:
         deadline = clock.monotonic() + bound_s
         while True:
             self._refresh_lost_guests()
-            missing = self._unrecovered_subjects()
+            now, missing = clock.monotonic(), self._unrecovered_subjects()
+            if isinstance(self.probes, ProbeRunner) and not any(
+                map(self._may_still_return, missing)
+            ):
+                # A request that the fault has dropped may still be pending.
+                missing = tuple(
+                    sorted({*self.probes.flush(), *missing, *self._unrecovered_subjects()})
+                )
             waiting = [name for name in missing if self._may_still_return(name)]
             if not waiting:
-                return Recovery(missing, self._lost)
+                return Recovery(missing, self._lost, now)
             self._report_progress(waiting)
             if clock.monotonic() >= deadline:
                 return Recovery(self._unrecovered_subjects(), self._lost)

@@ -100,6 +100,11 @@ class _Track:
             return None
         return last - since
 
+    def has_failed_since(self, at: float) -> bool:
+        """Return whether a request that was sent at ``at`` or later has failed."""
+        first = bisect_left(self.samples, at, key=_sample_time)
+        return not all(sample.ok for sample in self.samples[first:])
+
     def failing(self, since: float, now: float) -> bool:
         """Return whether the probe works and has failed without a gap since ``since``."""
         settled = self.finalised_samples()
@@ -127,6 +132,7 @@ class ProbeRunner:
             raise UsageError("two probes of one drill have the same name")
         self._clock = clock
         self._lock = threading.Lock()
+        self._finished = threading.Condition(self._lock)
         self._tracks = [_new_track(probe, rate_hz) for probe in probes]
         self._by_subject: dict[str, list[_Track]] = {}
         for track in self._tracks:
@@ -211,6 +217,17 @@ class ProbeRunner:
                 return None
             shortest = min(shortest, seconds)
         return shortest
+
+    def flush(self) -> set[str]:
+        """Wait for the requests that are pending now, and return the subjects of failed ones."""
+        longest_s = max((track.probe.timeout_s for track in self._tracks), default=0.0)
+        with self._finished:
+            pending = [(track, at) for track in self._tracks for at in track.open]
+            self._finished.wait_for(
+                lambda: not any(at in track.open for track, at in pending),
+                longest_s + 2 * OWN_BOUND_S,
+            )
+            return {track.probe.subject for track, at in pending if track.has_failed_since(at)}
 
     def was_down_since(self, subject: str, since: float) -> bool:
         """Return whether a working probe of ``subject`` has failed continuously since ``since``.
@@ -360,6 +377,7 @@ class ProbeRunner:
     ) -> None:
         with self._lock:
             track.open.remove(at)
+            self._finished.notify_all()
             track.broken = track.broken or trouble
             if sample is not None:
                 track.add(sample)

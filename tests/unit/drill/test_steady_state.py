@@ -1,15 +1,22 @@
-"""What a person reads while a site recovers."""
+"""Tests of the wait for recovery and of its progress messages."""
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
 from blackstart.drill.steady_state import RecoveryWait
+from blackstart.drivers.time import SystemClock
+from blackstart.invariants.recovering import measure_recovery
+from blackstart.probes.base import Answer
+from blackstart.probes.runner import ProbeRunner
 from blackstart.simulation.world import World
 from tests.simulation.families import shared_site
 from tests.simulation.site import site_of
+from tests.unit.probes.test_runner import Scripted
 
 
 def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> None:
@@ -35,3 +42,26 @@ def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_requir
     )
     assert RecoveryWait(site, probes, 5.0, lambda _: None).run(bound_s=60.0).missing == ()
     assert 5.0 <= site.clock.monotonic() - back_at <= 5.1
+
+
+def test_request_that_fails_after_the_wait_began_restarts_the_hold_time():
+    clock, hold_s, dropped = SystemClock(), 0.1, threading.Event()
+
+    async def drop_one_request():
+        if dropped.is_set() or (probes.held("guest/box") or 0) < hold_s:
+            return Answer(True)
+        dropped.set()
+        await asyncio.sleep(0.3)
+        return Answer(False, "timed out")
+
+    probes = ProbeRunner([Scripted("box", drop_one_request)], clock, 50.0)
+    site = replace(site_of(World(shared_site())), clock=clock, poll_s=0.02)
+    began_at = clock.monotonic()
+    probes.start()
+    try:
+        assert dropped.wait(60)
+        result = RecoveryWait(site, probes, hold_s, lambda _: None).run(bound_s=60.0)
+    finally:
+        (series,) = probes.stop()
+    assert result.missing == ()
+    assert measure_recovery(series, began_at, result.confirmed_at, hold_s).upper_s is not None
