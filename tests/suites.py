@@ -39,7 +39,7 @@ INTEGRATION = (
     "tests/unit/upgrades/test_collect_guest.py",
     "tests/unit/upgrades/test_pending.py::TestRealApt",
     # QEMU
-    "tests/unit/hoststate/guests/test_probe.py::test_proxmox_machine_with_an_empty_disk_is_seen_in_its_firmware",
+    "tests/unit/hoststate/guests/test_probe.py::test_screen_of_a_proxmox_vm_with_an_empty_disk_reads_no_bootable_device",
     # sshd
     "tests/contract/test_first_contact_go.py",
     "tests/contract/test_first_contact_hosts.py",

@@ -59,13 +59,13 @@ OF_UNIT = problem("ports", "80/tcp", owner="a.service")
         (problem("routes", "/srv"), "undeclared/nas/mounts", False),
     ],
 )
-def test_tolerate_entry_matches_a_loss_by_its_path_its_services_path_or_a_legacy_path(
+def test_allowlist_entry_matches_a_failure_by_item_path_service_path_or_legacy_path(
     found, path, is_covered
 ):
     assert (find_tolerance("nas", found, [entry(path)], TODAY) is not None) is is_covered
 
 
-def test_valid_tolerate_entry_is_preferred_to_an_expired_one():
+def test_valid_allowlist_entry_is_preferred_to_an_expired_one():
     entries = [entry("hosts/nas", YESTERDAY), entry("hosts/nas")]
     assert find_tolerance("nas", OF_UNIT, entries, TODAY) is entries[1]
 
@@ -81,7 +81,7 @@ def assessed(before=WELL, after=BROKEN, *tolerate):
     return assess("nas", before, after, tolerate=tolerate, today=TODAY)
 
 
-def test_differences_table_lists_losses_consequences_warnings_and_tolerated_problems():
+def test_differences_table_lists_failures_consequences_warnings_and_allowlisted_problems():
     rows = assessed(WELL, BROKEN, entry("hosts/nas/ports/81")).table.rows
     assert [(it.result, it.path, it.before, it.after) for it in rows] == [
         ("lost", "hosts/nas/units/a.service", "running", "failed"),
@@ -91,7 +91,7 @@ def test_differences_table_lists_losses_consequences_warnings_and_tolerated_prob
     ]
 
 
-def test_loss_report_has_its_first_consequence_an_expired_tolerate_entry_and_the_log_tail():
+def test_failure_report_shows_the_first_consequence_the_allowlist_expiry_and_the_log_tail():
     result = assessed(WELL, BROKEN, entry("hosts/nas", YESTERDAY))
     log = [str(it) for it in range(EVIDENCE_LINES + 3)]
     (loss,) = result.with_logs({"a.service": log}).losses
@@ -99,13 +99,13 @@ def test_loss_report_has_its_first_consequence_an_expired_tolerate_entry_and_the
     assert loss.evidence[2:-1] == tuple(f"log: {it}" for it in log[3:])
 
 
-def test_tolerated_unit_does_not_cover_another_unit_that_requires_it():
+def test_allowlisting_a_unit_does_not_hide_the_failure_of_a_dependent_unit():
     both = {"a.service": unit(), "b.service": unit(requires=("a.service",))}
     result = assessed(state(**units(both)), state(**units()), entry("hosts/nas/units/a.service"))
     assert [it.problem.subject for it in result.losses] == ["b.service"]
 
 
-def test_tolerate_entry_also_hides_warnings_and_unreadable_parts_of_the_host_state():
+def test_allowlist_entry_also_hides_warnings_and_unreadable_parts_of_the_host_state():
     result = assessed(WELL, BROKEN.model_copy(update={"ports": FAILS}), entry("hosts/nas"))
     assert (result.losses, result.warnings, result.unread) == ((), (), ())
 
@@ -235,7 +235,7 @@ EDITED = state(edited=tuple(f"/etc/firewalld/{it}" for it in "abcde"))
         ),
     ],
 )
-def test_host_verdict_is_fail_only_for_a_loss_that_was_observed_on_the_real_site(
+def test_host_verdict_is_fail_only_for_a_regression_that_was_observed_on_the_real_site(
     record, twin, expected
 ):
     found, _ = judge_host(site(), "nas", record, TODAY, twin=twin)

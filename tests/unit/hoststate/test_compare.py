@@ -249,7 +249,9 @@ def test_refused_ssh_login_after_reboot_fails_and_names_the_edited_sshd_config()
 
 
 @pytest.mark.parametrize(("padding", "losses"), [(0, 1), (2000, 0)])
-def test_new_error_text_is_a_loss_in_a_short_page_and_a_warning_in_a_long_one(padding, losses):
+def test_new_error_text_is_a_regression_in_a_short_web_page_and_a_warning_in_a_long_one(
+    padding, losses
+):
     before, after = (
         state(**page(**describe_page(f"<title>Shop</title><p>{it}</p>{' ' * padding}")))
         for it in ("3 orders", "Error: no database")

@@ -94,7 +94,7 @@ def test_cron_schedule_is_accepted_only_if_debian_cron_accepts_it(schedule, fiel
         ("MAILTO = ''\n\n  # a comment without a newline", ""),
     ],
 )
-def test_line_that_makes_cron_reject_its_file_is_a_loss(etc, added, reason):
+def test_crontab_line_that_makes_cron_reject_the_whole_file_is_a_regression(etc, added, reason):
     write(etc / "cron.d/a")
     before = read()
     write(etc / "cron.d/a", JOB + added)
@@ -112,7 +112,9 @@ def test_line_that_makes_cron_reject_its_file_is_a_loss(etc, added, reason):
         ("daily/a", 0o755, lambda it: it.rename(it.with_name("a.sh"))),
     ],
 )
-def test_file_that_cron_skips_is_a_loss_and_the_printed_fix_repairs_it(etc, name, mode, damage):
+def test_crontab_that_cron_skips_is_reported_and_the_printed_fix_repairs_it(
+    etc, name, mode, damage
+):
     write(etc / name, JOB, mode)
     before = read()
     damage(etc / name)
@@ -138,14 +140,14 @@ def test_crontab_that_debian_cron_would_skip_is_accepted_with_another_cron(etc, 
 
 
 @pytest.mark.parametrize("name", ["nightly", "a.dpkg-bak"])
-def test_crontab_with_another_valid_name_or_removed_by_dpkg_is_no_loss(etc, name):
+def test_crontab_with_another_valid_name_or_removed_by_dpkg_is_not_a_regression(etc, name):
     file = write(etc / "cron.d/a")
     before = read()
     file.rename(file.with_name(name))
     assert compare(before, read()).lost == ()
 
 
-def test_new_job_that_cannot_start_is_a_warning_but_a_backup_copy_is_not(etc):
+def test_new_cron_job_that_cannot_start_is_a_warning_but_a_crontab_backup_file_is_not(etc):
     write(etc / "cron.d/a")
     before = read()
     write(etc / "cron.d/a.bak")
@@ -164,7 +166,7 @@ def test_crontab_that_cron_skipped_before_the_reboot_is_not_reported_as_lost(etc
 
 
 @pytest.mark.parametrize(("expiry", "losses"), [("1", 1), ("", 0), ("99999", 0)])
-def test_job_of_an_expired_account_is_a_loss(etc, expiry, losses):
+def test_cron_job_of_an_expired_account_is_a_regression(etc, expiry, losses):
     write(etc / "cron.d/a", "0 3 * * * daemon true\n")
     before = read()
     write(etc / "shadow", f"daemon:!:19000:0:99999:7::{expiry}:\n")

@@ -104,7 +104,9 @@ def test_job_command_requires_the_directories_that_it_enters_and_writes_to(line,
         ("#!/usr/bin/env -S sh -e", ""),
     ],
 )
-def test_script_whose_interpreter_cannot_start_is_a_loss(script, first_line, reason):
+def test_scheduled_script_whose_interpreter_cannot_start_is_a_regression(
+    script, first_line, reason
+):
     before = jobs(f"{script}")
     script.write_bytes(f"{first_line}\n".encode())
     assert [reason in it.text for it in compare(before, jobs(f"{script}")).lost] == [True] * bool(
@@ -112,7 +114,7 @@ def test_script_whose_interpreter_cannot_start_is_a_loss(script, first_line, rea
     )
 
 
-def test_broken_job_is_not_a_loss_if_the_baseline_format_did_not_record_start_errors(script):
+def test_broken_job_is_not_a_regression_if_the_baseline_format_did_not_record_start_errors(script):
     script.write_text("#!/opt/gone\n")
     earlier = jobs(f"{script}").jobs.value["backup.timer"].model_copy(update={"obstacles": None})
     assert compare(state(jobs={"backup.timer": earlier}), jobs(f"{script}")).lost == ()
@@ -128,7 +130,7 @@ def test_broken_job_is_not_a_loss_if_the_baseline_format_did_not_record_start_er
         ("waiting", {"TimersCalendar": "{ OnCalendar=2026-01-01 00:00:00 }"}, 0),
     ],
 )
-def test_timer_that_nothing_starts_after_a_boot_is_a_loss(earlier, shown, losses):
+def test_timer_that_nothing_starts_after_a_boot_is_a_regression(earlier, shown, losses):
     def with_timer(**properties):
         usual = {"Id": "a.timer", "LoadState": "loaded", "ActiveState": "active"}
         usual |= {"SubState": "elapsed", "LastTriggerUSecMonotonic": "0"}
@@ -157,7 +159,7 @@ def test_active_timers_and_sockets_are_mapped_to_the_services_that_they_trigger(
 
 
 @pytest.mark.parametrize("line", ["{}", "sh {}", "nice {}"])
-def test_script_behind_a_dangling_link_is_a_loss(script, line):
+def test_scheduled_script_behind_a_dangling_symlink_is_a_regression(script, line):
     before = jobs(line.format(script))
     assert compare(before, jobs(line.format(script))).lost == ()
     script.resolve().unlink()
@@ -165,16 +167,16 @@ def test_script_behind_a_dangling_link_is_a_loss(script, line):
     assert loss.text.startswith(f"the service that backup.timer starts needs {script},")
 
 
-def test_changed_command_is_a_loss_only_if_its_program_is_missing(script):
+def test_changed_job_command_is_a_regression_only_if_its_program_is_missing(script):
     assert compare(jobs(f"{script}"), jobs("/bin/sh")).lost == ()
     assert "/opt/gone" in compare(jobs(f"{script}"), jobs("/opt/gone")).lost[0].text
 
 
-def test_job_that_was_already_broken_is_no_loss():
+def test_scheduled_job_that_was_already_broken_is_not_a_regression():
     assert compare(jobs("/opt/gone"), jobs("/opt/gone")).lost == ()
 
 
-def test_lock_file_that_a_boot_removes_is_no_loss_and_is_not_recorded(tmp_path):
+def test_lock_file_removed_by_a_reboot_is_neither_recorded_nor_reported(tmp_path):
     (lock := tmp_path / "lock").touch()
     before = jobs(f"flock {lock} true")
     lock.unlink()
@@ -199,13 +201,13 @@ def test_job_interpreter_on_an_absent_network_mount_is_not_reported_as_missing(s
     assert compare(jobs(f"{script}"), after).lost == ()
 
 
-def test_new_script_on_an_absent_network_mount_is_a_warning():
+def test_new_job_script_on_an_absent_network_mount_is_a_warning():
     mounts = {"/nas": Mount(source="nas:/", type="nfs4")}
     changes = compare(state(jobs=jobs("/bin/sh").jobs.value, mounts=mounts), jobs("/nas/job"))
     assert (len(changes.lost), len(changes.warnings)) == (0, 1)
 
 
-def test_script_that_an_older_backup_lacks_is_a_warning():
+def test_job_script_missing_from_an_older_backup_is_only_a_warning():
     before, after = (jobs(it, "/etc/crontab") for it in ("/bin/sh", "/opt/gone"))
     changes = compare(before, after, Rules(older=True))
     assert changes.lost == ()

@@ -34,7 +34,7 @@ def test_two_servers_on_one_port_are_each_probed_regardless_of_their_start_order
 
 
 @pytest.mark.parametrize(("stopped", "left"), list(permutations([COREDNS, BLOCKY])))
-def test_other_server_on_the_port_does_not_hide_a_stopped_one(stopped, left):
+def test_stopped_server_is_reported_even_if_another_server_listens_on_the_same_port(stopped, left):
     before, _ = read_host(COREDNS, BLOCKY)
     after, _ = read_host(left, baseline=before)
     assert {loss.owner for loss in compare(before, after).lost} == {f"{stopped.name}.service"}
@@ -61,7 +61,7 @@ def test_known_application_is_queried_only_at_its_public_paths(command, port, pa
     assert [question["path"] for question in sent] == paths
 
 
-def test_uncompared_ports_are_listed_on_one_line_for_each_service():
+def test_ports_that_were_not_compared_are_listed_on_one_line_per_service():
     assert gaps(
         Program("transmission-daemon", ":51413/tcp :9091/tcp :51413/udp"),
         Program("influxd", ":8086/tcp :8088/tcp", "influxdb.service"),
@@ -77,20 +77,20 @@ def test_uncompared_ports_are_listed_on_one_line_for_each_service():
     )
 
 
-def test_partly_compared_application_is_listed_with_only_its_uncompared_port():
+def test_not_compared_list_shows_only_the_unchecked_port_of_a_partly_checked_application():
     assert gaps(Program("syncthing", ":8384/tcp :22000/tcp")) == (
         "syncthing (only port 22000/tcp): no harmless request is known",
     )
 
 
-def test_socket_activated_database_port_in_an_old_state_is_not_listed_as_uncompared():
+def test_socket_activated_database_port_in_an_old_state_is_not_listed_as_not_compared():
     ports = Ports(listeners={"3306/tcp": Listener(unit="db.service")})
     stored = {"gaps": {"the answer of port 3306/tcp (systemd)": "it starts on demand"}}
     host = state(ports=ports, **database()).model_copy(update=stored)
     assert compare(host, host).uncompared == ()
 
 
-def test_compared_servers_and_client_sockets_are_not_listed_as_uncompared():
+def test_compared_servers_and_client_sockets_are_not_listed_as_not_compared():
     assert not gaps(
         Program("systemd", ":3306/tcp", "init.scope"),
         Program("mariadbd", ":3306/tcp"),
@@ -100,7 +100,7 @@ def test_compared_servers_and_client_sockets_are_not_listed_as_uncompared():
     )
 
 
-def test_idle_activation_socket_is_listed_as_uncompared_under_its_service():
+def test_idle_activation_socket_is_listed_as_not_compared_under_its_service():
     host, _ = read_host(Program("systemd", ":9090/tcp", "init.scope"))
     socket = Unit(active="active", sub="listening", listens="[::]:9090", triggers=("ui.service",))
     units = state(units=Units(state="running", units={"ui.socket": socket})).units
@@ -108,7 +108,7 @@ def test_idle_activation_socket_is_listed_as_uncompared_under_its_service():
     assert compare(host, host).uncompared == ("ui: port 9090/tcp: it starts on demand",)
 
 
-def test_uncompared_items_from_an_old_state_are_grouped_under_their_service():
+def test_not_compared_items_in_an_old_state_file_are_grouped_by_service():
     ports = Ports(listeners={"81/tcp": Listener(unit="nginx.service")})
     stored = {"gaps": {"the answer of port 81/tcp (worker)": "unknown"}, "varying": ("answers/q",)}
     host = state(ports=ports, **page()).model_copy(update=stored)
@@ -126,13 +126,13 @@ def test_uncompared_items_from_an_old_state_are_grouped_under_their_service():
         (Program("k3s-agent"), "k3s-agent: the answers and data of its pods"),
     ],
 )
-def test_unreachable_container_is_listed_as_uncompared_and_gets_no_request(program, start):
+def test_unreachable_container_is_listed_as_not_compared_and_gets_no_request(program, start):
     (line,) = gaps(program)
     assert line.startswith(start)
     assert read_host(program)[1] == []
 
 
-def test_macvlan_container_is_compared_from_this_computer(monkeypatch):
+def test_macvlan_container_is_probed_from_the_machine_that_runs_blackstart(monkeypatch):
     def read(address, result, baseline=None):
         program = Program("coredns", ":53/udp", network=LAN | {"IPAddress": address})
         inside = read_host(program, baseline=baseline)[0].answers.value

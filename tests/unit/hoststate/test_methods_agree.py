@@ -200,14 +200,14 @@ def test_drill_verify_and_twin_agree_on_a_late_crash_a_late_start_and_a_slow_res
     assert {*verdicts(service, Service()).values()} == {verdict}
 
 
-def test_service_still_starting_at_the_deadline_fails_only_where_the_boot_was_timed(verdicts):
+def test_service_still_starting_at_the_deadline_fails_a_drill_but_is_unproven_in_a_twin(verdicts):
     assert verdicts(Service(9999, waits_as="activating"), Service()) == {
         **dict.fromkeys(["drill", "after_reboot", "watch"], "fail"),
         **dict.fromkeys(["after_upgrade", "rehearsal", "twin"], "unproven"),
     }
 
 
-def test_host_never_passes_if_its_ssh_login_is_lost_during_the_hold_time(monkeypatch):
+def test_host_never_passes_if_its_ssh_login_is_lost_during_the_stability_period(monkeypatch):
     def judge(method):
         return method(Host([Service()] * 2, login_ends_s=20), monkeypatch)
 

@@ -61,11 +61,11 @@ def returns(reads, before=BEFORE, is_target=True):
         pytest.param({20: {}, 90: {"status": 502}}, (90, None), id="stays down"),
     ],
 )
-def test_service_outage_ends_once_it_has_started_and_keeps_responding(reads, expected):
+def test_outage_ends_once_the_service_has_started_and_keeps_responding(reads, expected):
     assert returns(reads) == {"nginx": expected}
 
 
-def test_service_outage_has_its_lower_bound_from_the_boot_and_its_upper_from_the_fault():
+def test_minimum_outage_is_measured_from_the_boot_and_maximum_outage_from_the_fault():
     outages = time_fault(readings({70: {"started_s": 57}}), FAULT_AT, 50, is_target=True)
     assert outages.services[0].describe_length() == "47s to 57s"
     assert outages.is_late(outages.services[0])
@@ -95,7 +95,7 @@ def test_missing_connection_extends_an_outage_but_a_logged_error_does_not(kind, 
     assert (outages.services[0].lower_s, outages.services[0].upper_s) == expected
 
 
-def test_service_that_still_fails_because_of_another_loss_is_not_counted_as_recovered():
+def test_service_that_still_fails_because_of_another_failure_is_not_counted_as_recovered():
     (read,) = readings({90: {"status": 502}}, WITH_CONTAINER)
     backend, proxy = read.result.losses
     result = replace(read.result, losses=(replace(backend, consequences=(proxy.problem,)),))
@@ -126,12 +126,12 @@ def test_container_has_no_recovery_time_if_the_clock_was_set_after_its_start(
     assert (outages.recovery_s, outages.untimed) == (recovery_s, untimed)
 
 
-def test_boot_observed_a_day_later_is_timed_from_the_start_of_its_services():
+def test_recovery_time_of_a_day_old_boot_is_derived_from_service_start_times():
     outages = time_boot(readings({86400: {"started_s": 57}}), 90)
     assert outages.describe_boot() == "the last service, nginx, was back 47s into the boot"
 
 
-def test_restart_hours_after_an_observed_boot_is_not_its_recovery_time():
+def test_service_restart_hours_after_a_boot_is_not_counted_as_the_recovery_time():
     outages = time_boot(readings({86400: {"started_s": 7200}}), 90)
     assert (outages.recovery_s, outages.untimed) == (None, ("nginx",))
 
@@ -166,7 +166,9 @@ def hypervisor(now_s, inside=None, *, boot="new", has_booted=True):
     ],
     ids=["launch is no boot", "seen booting", "service starts", "service answers late"],
 )
-def test_guest_is_back_when_it_has_booted_and_its_services_work(inside, reads, expected):
+def test_guest_counts_as_recovered_when_it_has_booted_and_its_services_work(
+    inside, reads, expected
+):
     before = hypervisor(0, inside, boot="old")
     timeline = [Reading(at, at + READ_S, assess("box", before, it)) for at, it in reads.items()]
     last = time_fault(timeline, 0, 90, is_target=True).services[0]

@@ -86,12 +86,12 @@ def test_usb_hard_disk_is_treated_as_possibly_sleeping_but_a_flash_drive_is_not(
 
 
 @pytest.mark.parametrize("kind", sorted(DISK | NETWORK))
-def test_mount_of_any_known_type_must_come_back(kind):
+def test_missing_mount_is_reported_for_every_known_file_system_type(kind):
     before = state(mounts=_parse_mounts((f"1 0 0:9 / /data rw - {kind} source rw",)))
     assert [loss.subject for loss in compare(before, state(mounts={})).lost] == ["/data"]
 
 
-def test_agent_knows_every_network_file_system():
+def test_agent_pattern_matches_every_known_network_file_system_type():
     assert [kind for kind in NETWORK if not NETWORK_FILE_SYSTEMS.fullmatch(kind)] == []
 
 

@@ -48,7 +48,7 @@ def test_proxy_path_is_not_requested_if_an_nginx_variable_leads_to_an_action_url
     assert requested(nginx(tmp_path, "set $url http://door/relay?turn=on; proxy_pass $url;")) == []
 
 
-def test_baseline_request_is_skipped_if_its_proxy_variable_names_an_activated_socket(tmp_path):
+def test_proxy_url_is_not_probed_if_an_nginx_variable_points_to_a_socket_activated_port(tmp_path):
     baseline, _ = read_host(nginx(tmp_path, "proxy_pass http://door:$at;"))
     proxy = nginx(tmp_path, "set $at 7000; proxy_pass http://door:$at;")
     assert requested(proxy, baseline=baseline, activated=[":7000"]) == []
@@ -82,7 +82,7 @@ def test_only_the_traefik_router_of_an_excluded_port_is_skipped():
 
 
 @pytest.mark.parametrize("published", [{"7000/tcp": None}, {"81/tcp": 7000}])
-def test_exposed_or_published_port_is_excluded_behind_traefik(published):
+def test_traefik_route_is_not_probed_if_the_container_port_is_excluded(published):
     labels = {f"{ROUTER}.door.rule": "Host(`door.lan`)"}
     application = Program("app", network=BRIDGE, labels=labels, published=published)
     assert requested(TRAEFIK, application) == ["door.lan"]

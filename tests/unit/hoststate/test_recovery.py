@@ -25,22 +25,22 @@ def times(timeline, **policy):
 
 
 @pytest.mark.parametrize(("age_s", "reads"), [(60, [0]), (59, [0, 1]), (10, [0, 50])])
-def test_hold_time_counts_from_the_start_of_the_most_recently_started_service(age_s, reads):
+def test_stability_period_counts_from_the_start_of_the_most_recently_started_service(age_s, reads):
     assert times(lambda now: {"ages": {"old": 900 + now, "young": age_s + now}}) == reads
 
 
-def test_hold_time_in_a_copy_of_a_host_counts_from_the_first_state_read():
+def test_stability_period_in_a_host_clone_starts_at_the_first_state_read():
     assert times(lambda now: {"ages": {"a": 900 + now}}, holds_from_first_read=True) == [0, 60]
 
 
-def test_hold_time_continues_beyond_the_recovery_deadline():
+def test_stability_period_continues_beyond_the_recovery_deadline():
     assert times(lambda now: {"ages": {"a": now}}, deadline=-100) == [0, 60]
 
 
 @pytest.mark.parametrize(
     ("status", "reads"), [(Status.MISSING, [0, 3, 63]), (Status.UNREAD, [0, 3])]
 )
-def test_hold_time_starts_when_a_missing_item_returns_but_not_after_a_mere_read_error(
+def test_stability_period_starts_when_a_missing_item_returns_but_not_after_a_read_error(
     status, reads
 ):
     assert times(lambda now: {"problems": {} if now else {"answer": status}}) == reads
@@ -71,7 +71,7 @@ def test_pause_between_reads_grows_from_3_to_15_seconds():
     assert (reads[1], reads[-2] - reads[-3]) == (3, pytest.approx(15))
 
 
-def test_healthy_services_complete_their_hold_time_even_if_another_is_permanently_lost():
+def test_healthy_services_complete_their_stability_period_even_if_another_is_permanently_lost():
     assert times(lambda now: {"problems": {"a": Status.FINAL}, "ages": {"b": now}})[-1] == 60
 
 
@@ -80,17 +80,17 @@ def test_recovery_deadline_is_extended_once_for_an_item_expected_to_start_after_
     assert times(lambda _: starting, deadline=0)[-1] == 100
 
 
-def test_item_that_fails_again_after_the_deadline_gets_no_second_settle_time():
+def test_item_that_fails_again_after_the_deadline_does_not_extend_the_recovery_wait():
     reads = times(lambda now: {"problems": {} if now == 3 else {"a": Status.MISSING}}, deadline=10)
     assert reads == [0, 3, 63, 63]
 
 
-def test_service_that_never_stays_up_for_the_hold_time_is_reported_as_a_restart_loop():
+def test_service_that_never_stays_up_for_the_stability_period_is_reported_as_a_restart_loop():
     samples, result = wait(lambda now: {"ages": {"a": now % 45, "b": now}})
     assert (result, samples[-1].at) == (Done(("a",)), 330)
 
 
-def test_hold_time_starts_again_for_a_service_that_restarts_once_after_the_deadline():
+def test_stability_period_starts_again_for_a_service_that_restarts_once_after_the_deadline():
     samples, result = wait(lambda now: {"ages": {"a": now - 45 if now else 0}}, deadline=0)
     assert (result, samples[-1].at) == (Done(), 105)
 
@@ -100,6 +100,6 @@ def test_host_does_not_pass_if_different_services_keep_restarting_in_turn():
     assert (samples[-1].at, result) == (780, Done(("780",)))
 
 
-def test_caller_chooses_the_verdict_only_for_an_item_that_is_still_starting():
+def test_verdict_is_configurable_only_for_an_item_that_is_still_starting():
     assert [status.verdict(Verdict.FAIL) for status in Status] == ["fail"] * 3 + ["unproven"]
     assert Status.STARTING.verdict(Verdict.UNPROVEN) is Verdict.UNPROVEN

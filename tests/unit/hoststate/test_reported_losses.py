@@ -58,7 +58,7 @@ def findings_of_verify(after):
 
 
 @pytest.mark.parametrize("after", LOSSES.values(), ids=LOSSES)
-def test_every_command_reports_a_loss_with_the_same_item_reason_and_tolerate_path(after):
+def test_every_command_reports_a_failure_with_the_same_item_reason_and_allowlist_path(after):
     result = assess("nas", BEFORE, after)
     (loss,) = result.results()
     for reported in findings_of_verify(after):
@@ -112,7 +112,7 @@ def test_rewording_a_problem_changes_no_verdict_of_a_rehearsal(monkeypatch, comp
         assert backups.verdict(compared(original, copy, **options)) == expected, name
 
 
-def test_twin_keeps_the_fix_for_a_unit_that_cannot_be_enabled():
+def test_twin_suggests_add_wants_as_the_fix_for_a_stopped_static_unit():
     before = with_nginx(states.RUNNING, file="static", local=True)
     (loss,) = states.baseline(before).compare(with_nginx(states.DEAD, file="static", local=True))[0]
     assert loss.fix.startswith("systemctl add-wants")
@@ -130,9 +130,7 @@ def test_twin_keeps_the_fix_for_a_unit_that_cannot_be_enabled():
         ("it starts before backup.service", {"items": ("a.service",)}, {"a.service"}),
     ],
 )
-def test_affected_items_of_a_finding_fall_back_to_the_full_names_in_its_message(
-    problem, more, affected
-):
+def test_affected_items_of_a_finding_default_to_the_names_in_the_message(problem, more, affected):
     assert finding("check", Verdict.FAIL, problem, **more).affected == affected
 
 
@@ -155,7 +153,7 @@ def test_origin_of_a_finding_does_not_depend_on_the_name_of_its_check():
         ("custom", "matches_custom_subjects", "other_subjects"),
     ],
 )
-def test_each_host_state_subject_keeps_its_released_twin_and_upgrade_check_names(
+def test_twin_and_upgrade_check_names_are_unchanged_from_earlier_releases(
     parts, of_twin, of_upgrade
 ):
     for category in map(categories.category_of, parts.split()):

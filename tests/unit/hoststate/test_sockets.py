@@ -53,14 +53,14 @@ def test_socket_acl_entries_are_limited_by_the_acl_mask(monkeypatch, mode, clien
 
 
 @pytest.mark.parametrize("was", ["everyone", "user www-data"])
-def test_unix_socket_that_a_client_can_no_longer_access_is_a_loss(was):
+def test_unix_socket_that_a_client_can_no_longer_access_is_a_regression(was):
     (loss,) = compare(open_to(was), open_to("group docker")).lost
     assert loss.text == f"the socket /run/a.sock was open to {was}, and now only to group docker"
     assert loss.owner == "a.service"
 
 
 @pytest.mark.parametrize("now", [("everyone",), ("group a", "group b")])
-def test_wider_socket_permissions_are_not_a_loss(now):
+def test_wider_socket_permissions_are_not_a_regression(now):
     assert compare(open_to("group a"), open_to(*now)).lost == ()
 
 

@@ -59,7 +59,7 @@ def client(request, tmp_path, monkeypatch):
             yield process.pid
 
 
-def test_connection_is_named_by_the_service_at_its_other_end(client):
+def test_open_connection_is_recorded_under_the_name_of_the_peer_service(client):
     report = describe_services(services_of(app=client, server=os.getpid()))
     app = report["app.service"]
     if reason := app["gaps"].get("connections"):
@@ -71,7 +71,7 @@ def test_connection_is_named_by_the_service_at_its_other_end(client):
     assert [listener["is_local"] for listener in app["listeners"].values()] == [True]
 
 
-def test_open_file_is_listed_unless_its_path_is_excluded(client, tmp_path):
+def test_open_file_of_a_service_is_recorded_unless_the_path_is_excluded(client, tmp_path):
     def modes(*excluded):
         files = describe_services(services_of(excluded, app=client))["app.service"]["files"]
         return [file["mode"] for path, file in files.items() if path.endswith("readings.csv")]
@@ -91,7 +91,7 @@ def test_port_counts_as_configured_only_if_the_settings_file_predates_the_servic
     assert files_of(client).configured_ports(["45001"]) == set()
 
 
-def test_lost_unix_group_is_linked_to_a_path_that_only_its_members_can_access(tmp_path):
+def test_agent_finds_the_directory_that_only_members_of_a_given_unix_group_can_access(tmp_path):
     for name, mode in (("a", 0o755), ("b", 0o750)):
         (tmp_path / name).mkdir()
         (tmp_path / name).chmod(mode)
@@ -102,12 +102,14 @@ def test_lost_unix_group_is_linked_to_a_path_that_only_its_members_can_access(tm
 @pytest.mark.parametrize(
     ("device", "root", "covers"), [("8:2", "/", True), ("8:1", "/b", True), ("8:1", "/srv", False)]
 )
-def test_mount_hides_files_unless_it_binds_a_directory_to_itself(device, root, covers):
+def test_mount_counts_as_hiding_the_files_beneath_unless_it_is_a_self_bind_mount(
+    device, root, covers
+):
     lower = Mount("1", "8:1", "/", "/", "ext4", "", True)
     assert _covers(Mount("2", device, root, "/srv", "ext4", "", True), lower) is covers
 
 
-def test_lines_of_a_log_file_are_dated_from_its_modification_across_midnight(tmp_path):
+def test_time_only_log_lines_are_dated_from_the_file_mtime_even_across_midnight(tmp_path):
     file = tmp_path / "app.log"
     file.write_text("23:59:50 start\n23:59:55 crash\nOSError: gone\n00:00:25 ready\n")
     modified = file.stat().st_mtime - time.time() + time.monotonic()
@@ -142,7 +144,7 @@ def test_long_journal_is_read_only_at_its_end_and_around_the_service_start(
     assert log["has_start"] is not is_rotated
 
 
-def test_logged_error_includes_its_continuation_line(tmp_path):
+def test_error_parsed_from_a_log_includes_the_continuation_line(tmp_path):
     file = tmp_path / "app.log"
     file.write_text("10:00:00 Missing modules:\n10:00:00 - smooth\n10:00:00 ready\n")
     (error,) = read_log_file(str(file), 0)["errors"]

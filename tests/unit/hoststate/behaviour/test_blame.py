@@ -52,14 +52,16 @@ def site(status, boot_id, **logs):
         ({"proxy": logging("error: dial tcp 127.0.0.1:8123", 99.5)}, "behind it is app"),
     ],
 )
-def test_failed_answer_names_the_backend_and_quotes_only_a_related_line(logs, ending):
+def test_http_error_report_names_the_backend_service_and_quotes_only_a_related_log_line(
+    logs, ending
+):
     (loss,) = assess("nas", site(200, "first"), site(500, "second", **logs)).losses
     assert loss.reason.endswith(ending)
     assert loss.problem.fix.endswith(DB if "db logs" in ending else APP)
 
 
 @pytest.mark.parametrize("client", ["active", "failed"])
-def test_loss_of_a_client_is_a_consequence_of_its_failed_peer(client):
+def test_broken_client_service_is_reported_as_a_consequence_of_the_failed_database(client):
     before = host({APP: service(**connected(peer=DB)), DB: service()})
     running = {APP: service()} if client == "active" else {}
     after = host(running, "second", **units({APP: unit(client), DB: unit("failed")}))
@@ -76,7 +78,7 @@ def test_failed_unit_is_not_explained_by_an_error_that_it_always_logs():
     assert loss.log == ("app: invalid option",)
 
 
-def test_quoted_error_has_no_secret():
+def test_secrets_are_redacted_from_a_quoted_error_log_line():
     (loss,) = judge(connected(), logging("error: access denied, password=hunter22")).losses
     assert "access denied" in loss.reason
     assert "hunter22" not in loss.reason

@@ -99,7 +99,7 @@ def table(*rows):
     ),
     row("backup", "warning", MQTT, older=True),
 )
-def test_missing_connection_is_a_loss_only_if_the_service_had_kept_it_open_permanently(
+def test_missing_connection_is_reported_only_if_the_service_had_kept_it_open_permanently(
     expected, was, now, options
 ):
     assert outcome(judge(was, now, **options)) == expected
@@ -120,7 +120,9 @@ def test_missing_connection_is_a_loss_only_if_the_service_had_kept_it_open_perma
     row("inside a container", "loss", listening("9000/tcp"), owner="container app"),
     row("Unix socket", "warning", listening("/run/app.sock")),
 )
-def test_missing_listener_is_lost_unless_its_port_is_random(expected, was, now, options):
+def test_missing_listening_socket_is_reported_unless_the_port_was_random(
+    expected, was, now, options
+):
     assert outcome(judge(was, now, **options)) == expected
 
 
@@ -167,7 +169,7 @@ def test_missing_listener_is_lost_unless_its_port_is_random(expected, was, now, 
     row("job with its file", "warning", WORKER | holding("/srv/a", holder="worker")),
     row("later job", "quiet", {"age": MONTH, "processes": {"tar": {"delay_s": DAY}, "app": {}}}),
 )
-def test_missing_service_resource_is_a_loss_given_one_strong_signal_or_two_weak_ones(
+def test_file_that_a_service_no_longer_has_open_is_a_failure_only_with_enough_evidence(
     expected, was, now, options
 ):
     assert outcome(judge(was, now, **options)) == expected
@@ -192,7 +194,9 @@ def test_missing_service_resource_is_a_loss_given_one_strong_signal_or_two_weak_
     row("without a restart", "warning", {}, REPEATED, rebooted=False),
     row("twin", "quiet", {}, REPEATED, isolated=True),
 )
-def test_new_error_in_a_service_log_is_a_loss_only_if_it_persists(expected, was, now, options):
+def test_new_error_in_a_service_log_is_a_regression_only_if_it_persists(
+    expected, was, now, options
+):
     assert outcome(judge(was, now, **options)) == expected
 
 
@@ -207,7 +211,7 @@ def test_log_errors_caused_by_blackstarts_own_requests_are_ignored():
 
 
 @pytest.mark.parametrize(("mount_age", "expected"), [(50, "loss"), (150, "warning")])
-def test_missing_inotify_watch_is_a_loss_if_the_service_started_before_its_mount(
+def test_missing_inotify_watch_is_a_regression_if_the_service_started_before_its_mount(
     mount_age, expected
 ):
     def mounted(age_s):
@@ -223,33 +227,33 @@ def test_missing_inotify_watch_is_a_loss_if_the_service_started_before_its_mount
     assert outcome(assess("nas", before, after)) == expected
 
 
-def test_lost_connection_is_attributed_to_the_program_that_has_ended():
+def test_closed_connection_is_attributed_to_the_program_that_has_exited():
     (loss,) = judge(WORKER | connected(1883, holder="worker"), {}).losses
     assert loss.reason.startswith("app no longer runs worker; as a result")
 
 
-def test_read_that_was_truncated_at_a_limit_is_listed_and_causes_no_loss():
+def test_truncated_connection_list_is_reported_as_not_compared_rather_than_as_a_failure():
     result = judge(MQTT, {"gaps": {"connections": "too many"}})
     assert outcome(result) == "quiet"
     assert any("its connections" in line and "too many" in line for line in result.uncompared)
 
 
 @pytest.mark.parametrize("path", ["behaviour/app.service/connections", "units/app.service"])
-def test_tolerate_entry_excuses_a_lost_connection(path):
+def test_allowlist_entry_suppresses_the_failure_for_a_missing_connection(path):
     entry = Tolerance(path=f"hosts/nas/{path}", reason="retired", until=date.max)
     before, after = host({APP: service(**MQTT)}), host({APP: service()}, "second")
     result = assess("nas", before, after, tolerate=[entry])
     assert (len(result.losses), len(result.tolerated)) == (0, 1)
 
 
-def test_connection_to_another_host_is_named_by_the_service_there():
+def test_missing_connection_to_another_host_is_reported_with_the_remote_service_name():
     ports = Ports(listeners={"1883/tcp": Listener(unit="broker.service")})
     hub = state(ports=ports, routes={"default": "eth0"}, **address("192.0.2.20/24"))
     (loss,) = judge(MQTT, {}, peers=observed_peers({"hub": hub})).losses
     assert loss.reason == "app is no longer connected to broker on hub (192.0.2.20 port 1883)"
 
 
-def test_stored_state_has_no_log_line_and_gives_the_same_verdict():
+def test_saved_host_state_omits_log_text_and_still_gives_the_same_verdict():
     result = judge({}, REPEATED)
     stored = result.after.model_dump_json()
     assert "Permission" in result.losses[0].reason

@@ -76,7 +76,7 @@ BOOTS = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), BOOTS.values(), ids=BOOTS)
-def test_vm_has_booted_only_if_it_shows_its_earlier_signs_of_an_operating_system(
+def test_vm_counts_as_booted_only_if_it_shows_the_same_os_activity_as_before_the_reboot(
     before, after, expected
 ):
     result = outcome(node(vm(before)), rebooted(after))
@@ -98,7 +98,7 @@ def test_vm_that_started_late_gets_more_time_to_boot():
     assert problem.due_s == 150
 
 
-def test_intermittent_guest_agent_in_the_baseline_does_not_excuse_a_failed_boot():
+def test_failed_vm_boot_is_reported_even_if_the_guest_agent_was_flaky_in_the_baseline():
     baseline = without_variation(node(vm(BOOTED | AGENT)), node(vm()))
     assert outcome(baseline, rebooted(vm(BIOS))).startswith("lost")
 
@@ -107,7 +107,7 @@ def test_intermittent_guest_agent_in_the_baseline_does_not_excuse_a_failed_boot(
     ("activity", "age_s", "expected"),
     [(BOOTED, 600, False), (BIOS | AGENT, 600, False), (BIOS, 10, False), (BIOS, 600, True)],
 )
-def test_screen_is_read_only_if_a_boot_seems_to_have_failed(activity, age_s, expected):
+def test_vm_screen_is_read_only_if_a_boot_seems_to_have_failed(activity, age_s, expected):
     assert needs_screenshot(vm(), vm(activity, age_s=age_s, process="9@9")) is expected
 
 

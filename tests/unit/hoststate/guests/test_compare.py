@@ -58,7 +58,7 @@ def test_verdict_for_a_stopped_guest_depends_on_why_it_is_not_running(fields, ex
     assert fnmatchcase(result, expected), result
 
 
-def test_guest_that_was_stopped_on_request_is_still_a_loss_in_a_drill():
+def test_guest_stopped_on_request_is_still_reported_as_lost_in_a_drill():
     assert outcome(node(vm()), rebooted(vm(status="stopped", event=STOP))).startswith("lost")
 
 
@@ -67,17 +67,17 @@ def test_guest_that_waits_in_the_autostart_queue_is_pending():
     assert fnmatchcase(result, "pending: *its turn*")
 
 
-def test_guest_is_lost_if_the_hypervisors_management_daemon_is_down():
+def test_guest_is_reported_as_lost_if_the_hypervisors_management_daemon_is_down():
     result = outcome(node(vm()), rebooted(errors={"proxmox": "/etc/pve is not mounted"}))
     assert fnmatchcase(result, "lost: *not mounted | systemctl status pve-cluster.service")
 
 
 @pytest.mark.parametrize("fields", [{"is_temporary": True}, {"status": "paused"}])
-def test_temporary_or_paused_guest_need_not_return(fields):
+def test_temporary_or_paused_guest_is_not_reported_as_missing_after_a_reboot(fields):
     assert outcome(node(vm(**fields)), rebooted()) == "ok"
 
 
-def test_renamed_domain_is_found_by_its_uuid():
+def test_renamed_libvirt_domain_is_matched_by_uuid():
     assert outcome(node(vm(uuid="u")), rebooted(vm(id="new", uuid="u"))) == "ok"
 
 
@@ -87,14 +87,14 @@ def test_guests_with_the_same_name_are_reported_by_id():
 
 
 @pytest.mark.parametrize(("error", "kind"), [("timed out", "unread"), (NO_PYTHON, "final unread")])
-def test_boot_is_unproven_if_the_hypervisor_cannot_be_queried(error, kind):
+def test_guest_boot_is_unproven_if_the_hypervisor_cannot_be_queried(error, kind):
     after = rebooted(vm()).model_copy(update={"hypervisor": unknown_fact("test", error)})
     assert outcome(node(vm()), after).startswith(kind)
     assert compared_ids(node(vm()), after) == []
     assert compared_ids(node(vm()), rebooted(vm())) == ["101"]
 
 
-def test_guest_is_unproven_if_the_earlier_read_failed():
+def test_guest_is_unproven_if_reading_the_baseline_failed():
     unlisted = node(container()).model_copy(update={"hypervisor": unknown_fact("", "timed out")})
     for before in (unlisted, node(container(not_entered="timed out", read_failed=True))):
         assert fnmatchcase(outcome(before, rebooted(container())), "final unread: *timed out*")
@@ -120,7 +120,7 @@ def test_guests_in_the_old_state_format_can_be_compared_with_the_new_format():
     assert "lost" in outcome(before, rebooted(vm(BIOS, screen=Screen(line="grub rescue>"))))
 
 
-def test_unit_and_console_port_of_a_moved_guest_are_no_losses():
+def test_unit_and_console_port_of_a_migrated_guest_are_not_reported_as_missing():
     console = Listener(program="qemu-system-x86", loopback=True)
     own = units({"pve-container@200.service": unit()})
     before = node(container(), parts=own | {"ports": Ports(listeners={"5900/tcp": console})})
@@ -134,7 +134,7 @@ def assess_broken_web(**options):
     return assess("pve", before, rebooted(guest, inside=BROKEN), **options)
 
 
-def test_loss_inside_a_guest_is_one_finding_with_its_log_and_a_fix_for_the_hypervisor():
+def test_failed_unit_in_a_guest_is_one_finding_with_a_log_excerpt_and_a_pct_exec_fix():
     result = assess_broken_web()
     (loss,) = result.losses
     assert loss.path == "hosts/pve/guests/site/units/nginx.service"
@@ -156,7 +156,7 @@ def test_loss_inside_a_guest_is_one_finding_with_its_log_and_a_fix_for_the_hyper
         ("hosts/pve/guests/site/boot", False),
     ],
 )
-def test_loss_inside_a_guest_is_tolerated_by_any_of_its_paths(path, is_tolerated):
+def test_failed_unit_in_a_guest_is_ignored_if_any_matching_path_is_allowlisted(path, is_tolerated):
     result = assess_broken_web(tolerate=[Tolerance(path=path, reason="retired", until=date.max)])
     assert (not result.losses) is is_tolerated
 
@@ -190,5 +190,7 @@ def test_guest_is_unproven_if_commands_can_no_longer_be_run_inside_it():
         (container(), "restore it", "in the container web (200): restore it"),
     ],
 )
-def test_fix_inside_a_guest_runs_on_the_hypervisor(guest, fix, expected):
+def test_suggested_fix_for_a_problem_in_a_guest_is_a_command_for_the_hypervisor(
+    guest, fix, expected
+):
     assert run_inside(guest, fix) == expected

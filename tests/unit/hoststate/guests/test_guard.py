@@ -13,7 +13,7 @@ from tests.unit.hoststate.guests.records import BIOS, node, rebooted, vm
 
 
 @pytest.mark.parametrize("after", [vm(BIOS), vm(status="stopped")])
-def test_tolerating_a_missing_agent_does_not_tolerate_a_failed_boot(after):
+def test_allowlisting_a_missing_guest_agent_does_not_hide_a_failed_guest_boot(after):
     values = {"status": "running", "booted": False, "config": {"net0": "virtio=BC:24:11:00:00:01"}}
     guest = SimpleNamespace(**{key: Observed(source="", value=values[key]) for key in values})
     facts = SimpleNamespace(undeclared_guests={"pve/101": guest}, undeclared_mounts={})

@@ -107,7 +107,7 @@ def test_status_of_an_active_proxmox_task_is_read_from_its_own_log(pve):
     assert pve.read().guests[VM].event.text == "task qmstart: exit 1 (kvm: no disk)"
 
 
-def test_proxmox_guest_is_found_on_another_node(root):
+def test_probe_reports_the_node_and_status_of_a_proxmox_guest_on_another_node(root):
     root.write("etc/pve/nodes/b/qemu-server/101.conf", "name: nas\n")
     root.write("etc/pve/.rrd", "pve-vm-9.0/101:201:nas:running:0:1798574111:1\n")
     guest = root.read().guests[VM]
@@ -115,7 +115,7 @@ def test_proxmox_guest_is_found_on_another_node(root):
 
 
 @pytest.mark.parametrize(("setting", "expected"), [("group a", True), ("state stopped", False)])
-def test_proxmox_ha_resource_is_started_by_default(pve, setting, expected):
+def test_proxmox_ha_resource_without_an_explicit_state_counts_as_ha_managed(pve, setting, expected):
     pve.write("etc/pve/ha/resources.cfg", f"vm: 101\n\t{setting}\n\nvm: 102\n\tstate ignored\n")
     assert pve.read().guests[VM].is_highly_available is expected
 
@@ -125,7 +125,7 @@ def test_proxmox_without_its_cluster_file_system_is_an_error(root):
     assert root.read().errors == {"proxmox": "/etc/pve is not mounted"}
 
 
-def test_proxmox_container_is_read_from_its_processes(pve):
+def test_proxmox_container_state_is_read_from_the_process_table(pve):
     pve.write("etc/pve/lxc/200.conf", "#blackstart-copy-web\nhostname: web\n")
     pve.process(7, "lxc-start", "-F", "-n", "200")
     pve.process(8, "init", parent=7, at=900)
@@ -142,7 +142,7 @@ def test_proxmox_container_is_read_from_its_processes(pve):
 
 
 @pytest.mark.skipif(not shutil.which("qemu-system-x86_64"), reason="needs QEMU")
-def test_proxmox_machine_with_an_empty_disk_is_seen_in_its_firmware(pve):
+def test_screen_of_a_proxmox_vm_with_an_empty_disk_reads_no_bootable_device(pve):
     pve.write("disk", "\0" * 2**20)
     pve.write("run/qemu-server/101.pid", "7\n")
     pve.process(7, "kvm", "-pidfile", "/var/run/qemu-server/101.pid")
@@ -161,7 +161,7 @@ def test_proxmox_machine_with_an_empty_disk_is_seen_in_its_firmware(pve):
     assert (guest.activity.read_bytes, guest.activity.agent) == (512, False)
 
 
-def test_libvirt_machine_is_read_from_its_status_file(root):
+def test_libvirt_vm_state_is_read_from_the_domain_status_file(root):
     root.write("etc/libvirt/qemu/101.xml")
     root.write(
         "run/libvirt/qemu/101.xml",

@@ -23,7 +23,7 @@ def client(port, address):
     return host({APP: service(**connected(port, address))})
 
 
-def test_connections_files_and_bound_addresses_are_dependencies():
+def test_service_dependencies_are_derived_from_connections_open_files_and_bound_ips():
     assert [(it.consumer, it.provider, it.detail) for it in dependencies_of(server())] == [
         (APP, REDIS, "port 6379"),
         (APP, DISK, "/srv/data"),
@@ -31,20 +31,20 @@ def test_connections_files_and_bound_addresses_are_dependencies():
     ]
 
 
-def test_ordering_is_transitive_only_through_started_units():
+def test_systemd_unit_ordering_is_transitive_only_through_started_units():
     after = {APP: "db.target", "db.target": REDIS}
     assert ordering(after).waits_for(APP, REDIS)
     assert not ordering(after).waits_for(REDIS, APP)
     assert not ordering(after, idle=["db.target"]).waits_for(APP, REDIS)
 
 
-def test_container_waits_for_what_its_engine_does_and_for_no_container():
+def test_container_inherits_the_boot_ordering_of_docker_but_waits_for_no_other_container():
     order = ordering({"docker.service": "network-online.target"})
     assert order.waits_for("container web", NETWORK)
     assert not order.waits_for("container web", "container db")
 
 
-def test_socket_activation_counts_as_an_order():
+def test_unit_ordered_after_a_socket_counts_as_ordered_after_the_activated_service():
     order = ordering({APP: "redis.socket", REDIS: ""}, triggers={REDIS: "redis.socket"})
     assert (order.is_ordered(APP, REDIS), order.waits_for(APP, REDIS)) == (True, False)
 
@@ -73,12 +73,14 @@ def test_quoted_unit_name_is_parsed():
         ),
     ],
 )
-def test_clients_are_the_users_of_a_node_that_stay_up(name, state, expected):
+def test_affected_clients_of_a_node_are_the_connected_services_on_hosts_that_stay_up(
+    name, state, expected
+):
     clients = clients_of({"pve1"}, INVENTORY, {"pve1": server(address=PVE1), name: state})
     assert [it.describe("pve1") for it in clients] == expected
 
 
-def test_plan_names_clients_and_unread_hosts():
+def test_drill_plan_lists_affected_client_services_and_unreadable_hosts():
     states = {"pve1": server(), "pve2": client(6379, PVE1), "nas1": Unreachable("timed out")}
     site = SimpleNamespace(inventory=INVENTORY, state_readers=states, surveyed_states=states)
     assert [
@@ -92,7 +94,7 @@ def test_plan_names_clients_and_unread_hosts():
 
 
 @pytest.mark.parametrize("down", [(), ("pve1", "pve2")])
-def test_plan_reads_nothing_if_no_host_or_every_host_goes_down(down):
+def test_drill_plan_lists_no_affected_clients_if_no_host_or_every_host_goes_down(down):
     site = SimpleNamespace(inventory=INVENTORY, state_readers={"pve1": None, "pve2": None})
     plan = SimpleNamespace(target="pve1", blast_radius=down, nodes_down=())
     assert [*describe_clients(site, plan)] == []

@@ -38,7 +38,7 @@ def explain(line, events=(*FAILED, *LATE), order=None, resolver="127.0.0.1", **a
         (NO_NAME, DNS),
     ],
 )
-def test_error_selects_its_provider_among_several_late_ones(line, provider):
+def test_error_message_decides_which_of_several_late_dependencies_is_blamed(line, provider):
     delay_s = 20 if provider == NETWORK else 45
     assert f"{APP} does not recover if {provider} starts {delay_s} s late" in explain(line).reason
 
@@ -62,11 +62,11 @@ def test_error_selects_its_provider_among_several_late_ones(line, provider):
         (NO_NAME, {"events": [*FAILED, (DNS, "started", 55)], "resolver": "192.0.2.1"}),
     ],
 )
-def test_late_provider_is_not_blamed_for_another_failure(line, options):
+def test_late_dependency_is_not_blamed_for_an_unrelated_service_failure(line, options):
     assert "does not recover" not in explain(line, **options).reason
 
 
-def test_provider_that_reports_no_readiness_may_be_late_after_its_start():
+def test_type_simple_dependency_can_be_blamed_as_slow_even_if_it_started_first():
     loss = explain(REFUSED, [(REDIS, "started", 5), *FAILED], redis_type="simple")
     assert f"if {REDIS} is slow to provide port 6379" in loss.reason
 
@@ -81,7 +81,7 @@ def test_provider_that_reports_no_readiness_may_be_late_after_its_start():
         (45, [("error: authentication failed", 50)], False),
     ],
 )
-def test_missing_connection_is_blamed_on_its_late_peer(delay_s, log, is_blamed):
+def test_missing_connection_is_blamed_on_a_peer_service_that_started_late(delay_s, log, is_blamed):
     events = [(APP, "started", NOW - 100), (REDIS, "started", NOW - 100 + delay_s)]
     loss = explain("", events, failed=[], app={"connections": {}, "log": log})
     assert ("does not recover" in loss.reason) is is_blamed
@@ -91,7 +91,9 @@ def test_missing_connection_is_blamed_on_its_late_peer(delay_s, log, is_blamed):
     ("options", "is_offered"),
     [({}, True), ({"order": {REDIS: APP}}, False), ({"redis_type": "simple"}, False)],
 )
-def test_ordering_is_offered_only_if_it_helps_and_makes_no_cycle(options, is_offered):
+def test_after_directive_is_suggested_only_if_it_helps_and_creates_no_ordering_cycle(
+    options, is_offered
+):
     assert (f"After={REDIS}" in explain(REFUSED, **options).problem.fix) is is_offered
 
 
@@ -111,7 +113,7 @@ def test_host_is_not_contacted_without_the_symptom_of_a_boot_race(after, line):
     ("address", "last_error_s", "is_blamed"),
     [("172.18.0.2", 3, True), ("172.18.0.3", 3, False), ("172.18.0.2", 95, False)],
 )
-def test_slow_container_is_blamed_unless_it_has_moved_or_still_refuses(
+def test_slow_container_is_blamed_for_a_boot_race_unless_its_ip_changed_or_errors_persist(
     address, last_error_s, is_blamed
 ):
     def shop(boot_id, at, **app):

@@ -100,7 +100,7 @@ OTHER_PAGE = warning("with another page", subject="q#page")
     case("a quarter of the size", page(size=1024), page(size=256)),
     case("small page shrinks", page(size=1023), page(size=1)),
 )
-def test_http_response_is_a_loss_when_it_fails_redirects_or_no_longer_needs_a_login(row):
+def test_url_that_now_fails_redirects_or_needs_no_login_is_a_regression(row):
     row.check()
 
 
@@ -133,7 +133,7 @@ DEFAULT_SITE = page(key="r", digest="b", ask={"name": "b.lan", "path": "/"})
         OTHER_PAGE,
     ),
 )
-def test_virtual_host_that_serves_the_page_of_another_is_a_loss(row):
+def test_virtual_host_that_serves_the_page_of_another_is_a_regression(row):
     row.check()
 
 
@@ -162,7 +162,7 @@ def dns(result, name="a.lan", **fields):
     case("name gone in a twin", dns("NOERROR"), NONE, LOST, isolated=True),
     case("failed before", dns("SERVFAIL"), NONE, uncompared("it failed before (SERVFAIL)")),
 )
-def test_dns_answer_is_lost_when_its_result_or_records_change(row):
+def test_changed_dns_response_code_or_records_are_a_regression(row):
     row.check()
 
 
@@ -234,7 +234,7 @@ BAD_CERTIFICATE = lost(subject="q#certificate")
     case("unreadable now", tls("a.lan"), page()),
     case("unreadable before", page(), tls("a.lan")),
 )
-def test_certificate_is_lost_when_clients_would_reject_it(row):
+def test_certificate_that_clients_would_now_reject_is_a_regression(row):
     row.check()
 
 
@@ -256,7 +256,7 @@ def proxy(name, upstream, needs, external):
     proxy("another machine", "192.0.2.11:81", ("81/tcp",), True),
     proxy("domain name", "nas.lan", (), True),
 )
-def test_failing_proxy_is_external_only_if_its_upstream_is_another_machine(row):
+def test_proxy_error_is_classified_as_external_only_if_the_upstream_is_another_machine(row):
     row.check()
 
 
@@ -279,7 +279,7 @@ def share(mode, name="SMB share a"):
     ),
     case("writable", share("ro"), share("rw")),
 )
-def test_share_is_lost_when_it_is_gone_or_read_only(row):
+def test_file_share_that_is_gone_or_read_only_is_a_regression(row):
     row.check()
 
 

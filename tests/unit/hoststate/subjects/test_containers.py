@@ -37,7 +37,7 @@ def container(status="running", **fields):
     return Container(**usual | fields)
 
 
-def test_docker_container_is_parsed():
+def test_docker_output_is_parsed_into_container_state():
     expected = container(health="healthy", restarts=2, age_s=90, restart="no")
     assert parse(CONTAINERS, "100", line(), "") == {"web": expected}
 
@@ -61,7 +61,7 @@ def test_docker_containers_are_keyed_by_a_name_that_survives_recreation(lines, e
     assert {key: it.name for key, it in parse(CONTAINERS, "100", *lines).items()} == expected
 
 
-def test_podman_container_is_parsed_with_its_innermost_service():
+def test_podman_container_is_attributed_to_the_innermost_systemd_service():
     lines = ("a /user@1.service/a.service/b.service/x", "b /machine.slice", "c-infra /x", "d")
     assert parse(PODMAN, *lines) == {"a": "b.service", "b": ""}
 
@@ -134,14 +134,14 @@ LOGS = "docker logs --tail 50 web"
     case("other image", web(), web(image="web:2", image_id="b"), warning("and now runs web:2")),
     case("other tag of the image", web(), web(image="web:2")),
 )
-def test_docker_container_is_lost_when_it_stops_loops_or_turns_unhealthy(row):
+def test_stopped_restart_looping_or_unhealthy_docker_container_is_a_regression(row):
     row.check()
 
 
 @pytest.mark.parametrize(
     ("image", "change"), [("web:1", ("a" * 12, "b")), ("web:2", ("web:1", "web:2"))]
 )
-def test_new_image_is_recorded_by_tag_or_else_by_id(image, change):
+def test_changed_container_image_is_reported_by_tag_or_else_by_id(image, change):
     assert compare(state(**web()), state(**web(image=image, image_id="b"))).images == {
         "web": change
     }
@@ -165,7 +165,7 @@ STOPPED = {"podman": {}}
     case("details unknown now", podman(), {"podman": {"web": ""}}),
     case("details unknown before", {"podman": {"web": ""}}, podman()),
 )
-def test_podman_container_is_lost_when_it_stops(row):
+def test_stopped_podman_container_is_a_regression(row):
     row.check()
 
 
@@ -180,16 +180,16 @@ NAMES_A = {"peers": ("172.17.0.2",)}
     case("new container", engines(a=A), engines(a=B, b=NAMES_A)),
     case("own address", engines(a=A), engines(a=B | NAMES_A)),
 )
-def test_container_that_names_a_peer_by_an_outdated_address_is_lost(row):
+def test_container_that_refers_to_the_old_ip_of_another_container_is_a_regression(row):
     row.check()
 
 
-def test_workloads_are_parsed_as_ready_and_wanted_pods():
+def test_kubernetes_workloads_are_parsed_into_ready_and_desired_pod_counts():
     lines = ("Deployment a b 1 <none> 2 <none>", "", "DaemonSet a c <none> 3 <none> 4")
     assert parse(WORKLOADS, *lines) == {"a/deployment/b": (1, 2), "a/daemonset/c": (3, 4)}
 
 
-def test_guests_are_parsed_from_their_processes():
+def test_running_vms_and_containers_are_parsed_from_the_process_list():
     lines = ("[lxc monitor] /var/lib/lxc 101", "kvm -id 102", "libvirt_lxc --name c", "other")
     assert parse(GUESTS, *lines) == ("container 101", "container c", "virtual machine 102")
 
@@ -218,7 +218,7 @@ VM, CT, NO_GUESTS = ({"guests": it} for it in (("virtual machine 1",), ("contain
     case("container in a twin", CT, NO_GUESTS, lost(subject="2"), isolated=True),
     case("judged elsewhere", VM, NO_GUESTS, omit=frozenset({"guests"})),
 )
-def test_workload_or_guest_is_lost_when_it_no_longer_runs(row):
+def test_workload_or_guest_is_reported_as_lost_when_it_no_longer_runs(row):
     row.check()
 
 

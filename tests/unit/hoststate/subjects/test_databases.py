@@ -83,7 +83,7 @@ def keys(count, path="/a", **fields):
     ),
     case("backup has no database", sql(), server(path="/a"), lost(), older=True),
 )
-def test_database_is_lost_when_most_of_its_data_is_gone(row):
+def test_database_is_reported_as_lost_when_most_of_its_data_is_gone(row):
     row.check()
 
 
@@ -143,7 +143,7 @@ OPEN, PROTECTED = server("Redis"), server("Redis", refused=True, skipped="NOAUTH
         server(owner="container db"),
     ),
 )
-def test_database_server_is_lost_when_it_stops_or_changes_its_access(row):
+def test_database_server_that_stops_or_changes_its_access_rules_is_a_regression(row):
     row.check()
 
 
@@ -151,7 +151,7 @@ def test_database_server_is_lost_when_it_stops_or_changes_its_access(row):
     ("size", "text"),
     [(1023, "1023 bytes"), (1024, "1 KiB"), (1 << 20, "1 MiB"), (3 << 30, "3 GiB")],
 )
-def test_size_is_shown_in_its_largest_unit(size, text):
+def test_database_size_is_formatted_in_the_largest_fitting_unit(size, text):
     assert describe_bytes(size) == text
 
 

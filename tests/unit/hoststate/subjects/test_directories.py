@@ -84,7 +84,7 @@ EMPTIER = warning("more empty files", subject="app.service/srv/app#empty")
     case("not counted now", has(60), has(uncounted="scratch")),
     case("not counted before", has(60, uncounted="scratch"), has()),
 )
-def test_directory_is_lost_when_most_of_its_files_or_bytes_are_gone(row):
+def test_directory_is_reported_as_lost_when_most_of_its_files_or_bytes_are_gone(row):
     row.check()
 
 
@@ -108,7 +108,7 @@ def test_directory_is_lost_when_most_of_its_files_or_bytes_are_gone(row):
     case("mounted file is gone", volume(kind="file"), volume(kind="missing"), lost("has nothing")),
     case("file that is no volume", has(kind="file"), has(kind="missing")),
 )
-def test_directory_is_lost_when_many_files_become_empty(row):
+def test_directory_is_reported_as_lost_when_many_files_become_empty(row):
     row.check()
 
 
@@ -164,7 +164,7 @@ KIB64 = 64 << 10
     ),
     case("smaller in place", sqlite(9), sqlite(8)),
 )
-def test_sqlite_database_is_lost_when_most_of_its_pages_or_rows_are_gone(row):
+def test_sqlite_database_is_reported_as_lost_when_most_of_its_pages_or_rows_are_gone(row):
     row.check()
 
 
@@ -309,7 +309,7 @@ BENEATH = "it started before /srv was mounted...order app.service after...After=
     ),
     case("file system unknown now", has(file_system="xfs"), has()),
 )
-def test_path_is_lost_when_its_service_cannot_access_it_or_sees_different_content(row):
+def test_path_that_a_service_cannot_access_or_sees_with_other_content_is_a_regression(row):
     row.check()
 
 
@@ -347,7 +347,7 @@ def postgres(path, owner="app.service", **fields):
     case("database skipped", has(9) | postgres("/srv", skipped="x"), has(), lost()),
     case("database unreadable", has(9) | postgres("/srv", failed="x"), has(), lost()),
 )
-def test_directory_is_compared_once_and_only_if_both_states_have_it(row):
+def test_directory_is_compared_once_and_only_if_it_was_read_both_before_and_after(row):
     row.check()
 
 
@@ -356,6 +356,6 @@ def test_devices_are_not_recorded_as_directories():
     assert [*DIRECTORIES.parse(Output({}, report))] == ["socket"]
 
 
-def test_each_compared_path_is_counted_once():
+def test_comparison_summary_counts_each_path_once():
     found = {"a": directory(), "b": directory(), "c": directory(path="/c", kind="missing")}
     assert counted(directories=found) == {"directory": 1}

@@ -37,18 +37,18 @@ def lost_parts(before, after):
 
 
 @pytest.mark.parametrize("rule", [LOOPBACK, ADDRESS])
-def test_docker_rule_is_expected_only_while_its_container_runs(rule):
+def test_docker_firewall_rule_is_expected_only_while_its_container_runs(rule):
     assert lost_parts(raw(wiki(), rule), raw({})) == []
     assert compare(raw({}), raw(wiki(), rule)).warnings == ()
     (loss,) = compare(raw(wiki(), rule), raw(wiki())).lost
     assert loss.fix == "systemctl restart docker.service"
 
 
-def test_missing_user_firewall_rule_is_a_loss_even_if_it_resembles_a_docker_rule():
+def test_missing_user_firewall_rule_is_a_regression_even_if_it_resembles_a_docker_rule():
     assert lost_parts(raw(wiki(), LOOPBACK.replace("3000", "3001")), raw({})) == ["firewall"]
 
 
-def test_docker_rule_is_recognised_on_a_host_without_python():
+def test_docker_firewall_rule_is_recognised_on_a_host_without_python():
     containers = {"wiki": Container(name="wiki", image="wiki", image_id="1", status="running")}
     before = state(containers=containers, **rules(LOOPBACK, table="raw"))
     assert lost_parts(before, state(containers={}, **rules(table="raw"))) == ["containers"]
@@ -66,11 +66,11 @@ def test_masquerade_rule_of_a_docker_bridge_is_not_expected_once_its_network_is_
     ("engines", "parts"),
     [({}, []), (wiki("podman", user="media"), []), (wiki("podman"), ["firewall", "sysctls"])],
 )
-def test_podman_nat_and_forwarding_are_expected_only_for_roots_containers(engines, parts):
+def test_podman_nat_and_forwarding_are_expected_only_for_rootful_containers(engines, parts):
     assert lost_parts(podman(engines, "1", NETAVARK), podman(engines, "0")) == parts
 
 
-def test_router_must_keep_ip_forwarding_even_if_its_podman_containers_are_gone():
+def test_disabled_ip_forwarding_on_a_router_is_reported_even_without_podman_containers():
     own = "-A POSTROUTING -o eth0 -j MASQUERADE"
     assert lost_parts(podman({}, "1", NETAVARK, own), podman({}, "0", own)) == ["sysctls"]
 
@@ -95,7 +95,9 @@ def test_input_chain_rule_blocks_a_published_container_port_only_if_it_is_rootle
         ("", "unhealthy", 0, 0),
     ],
 )
-def test_healthy_podman_container_must_become_healthy_again(was, now, lost, pending):
+def test_previously_healthy_podman_container_is_reported_until_it_is_healthy_again(
+    was, now, lost, pending
+):
     def host(status):
         document = Program("wiki", network=BRIDGE).inspect(1)
         document["State"]["Health"] = {"Status": status}

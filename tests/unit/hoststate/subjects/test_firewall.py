@@ -171,7 +171,7 @@ def blocked_on(name, **fields):
         lost(subject="default policy"),
     ),
 )
-def test_filter_rule_is_a_loss_only_if_it_changes_who_reaches_a_port(row):
+def test_changed_filter_rule_is_a_regression_only_if_it_changes_who_can_reach_a_port(row):
     row.check()
 
 
@@ -272,7 +272,7 @@ def nat_of(*programs):
         rules(nat=forward_to("10.0.0.2")) | engines(),
     ),
 )
-def test_missing_forward_or_nat_rule_is_a_loss_unless_another_replaces_it(row):
+def test_missing_forward_or_nat_rule_is_a_regression_unless_another_replaces_it(row):
     row.check()
 
 

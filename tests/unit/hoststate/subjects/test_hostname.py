@@ -15,5 +15,7 @@ def host(name):
     ("earlier", "isolated", "warnings"),
     [("pi", False, 1), ("nas", False, 0), ("", False, 0), ("pi", True, 0)],
 )
-def test_changed_hostname_is_a_warning_except_in_a_copy(earlier, isolated, warnings):
+def test_changed_hostname_is_a_warning_except_in_an_isolated_clone_of_the_host(
+    earlier, isolated, warnings
+):
     assert len(compare(host(earlier), host("nas"), Rules(isolated=isolated)).warnings) == warnings

@@ -80,7 +80,9 @@ class Host:
         (MOUNT, "loaded inactive dead ConditionResult=no ConditionTimestampMonotonic=5"),
     ],
 )
-def test_loss_is_the_same_with_and_without_idle_units(tmp_path, name, after):
+def test_comparison_result_is_the_same_whether_or_not_details_of_idle_units_are_read(
+    tmp_path, name, after
+):
     host = Host(tmp_path)
     brief = host.compare({name: after}, is_brief=True)
     assert [problem.subject for problem in brief.lost] == [name]

@@ -60,5 +60,5 @@ ANOTHER = lost("/srv was ..., and is now ...")
     case("no identity before", mounted(), mounted(identity="a[/x]")),
     case("backup on another device", mounted(identity="a"), mounted(identity="b"), older=True),
 )
-def test_mount_is_lost_when_it_is_gone_read_only_or_another_file_system(row):
+def test_missing_read_only_or_replaced_mount_is_a_regression(row):
     row.check()

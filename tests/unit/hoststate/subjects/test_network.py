@@ -77,7 +77,7 @@ MISSING, NEW = lost("is missing"), warning("is new")
     case("static IPv6 in a twin", static(V6), static(), MISSING, isolated=True),
     case("lease in a twin", leased(A), leased(), MISSING, isolated=True),
 )
-def test_missing_ip_address_is_a_loss_unless_it_is_floating_or_the_isp_replaced_it(row):
+def test_missing_ip_address_is_a_regression_unless_it_is_floating_or_the_isp_replaced_it(row):
     row.check()
 
 
@@ -138,7 +138,7 @@ VIA_A, VIA_B = routes("default via a"), routes("default via b")
     case("advertised in a twin", routes(IPV6_DEFAULT), routes(), isolated=True),
     case("configured in a twin", VIA_A, routes(), MISSING, isolated=True),
 )
-def test_missing_route_is_a_loss_unless_it_came_from_dhcp_or_an_ip_ban(row):
+def test_missing_route_is_a_regression_unless_it_came_from_dhcp_or_an_ip_ban(row):
     row.check()
 
 
@@ -169,7 +169,7 @@ PROXY, ALL6 = "net/ipv4/conf/eth0/proxy_arp", "net/ipv6/conf/all/forwarding"
     ),
     case("IPv6", sysctls("1", ALL6), sysctls("0", ALL6), lost()),
 )
-def test_sysctl_that_reverts_to_its_default_is_reported_as_a_single_loss(row):
+def test_sysctl_that_reverts_to_its_default_is_reported_as_a_single_regression(row):
     row.check()
 
 
@@ -206,7 +206,7 @@ def wg(**items):
     case("key", wg(key="a"), wg(key="b"), lost("its peers do not know")),
     case("key unknown now", wg(key="a", b="1"), wg(), lost(subject="wg0/b")),
 )
-def test_wireguard_peer_is_lost_when_it_can_no_longer_connect(row):
+def test_wireguard_peer_that_can_no_longer_connect_is_a_regression(row):
     row.check()
 
 

@@ -32,7 +32,7 @@ def port(key="80/tcp", *addresses, random_from=32768, **fields):
     }
 
 
-def test_listeners_are_parsed_with_their_innermost_unit():
+def test_listening_port_is_attributed_to_the_innermost_systemd_unit():
     found = parse(
         PORTS,
         "range 20000",
@@ -153,7 +153,7 @@ TIMER = units({"a.timer": unit(triggers=("a.service",))})
     case("new and local after a boot", NONE, port(loopback=True), note(), rebooted=True),
     case("new and random", NONE, port("40000/tcp"), rebooted=True),
 )
-def test_port_that_no_longer_listens_is_lost_unless_it_is_temporary(row):
+def test_port_that_no_longer_listens_is_reported_as_lost_unless_it_is_temporary(row):
     row.check()
 
 
@@ -180,7 +180,7 @@ def on(*addresses):
     case("from every address to another", on("::"), on("10.0.0.1"), lost(f"on {A}, {B}")),
     case("not on the uplink before", on("10.0.0.1"), on("10.0.0.2")),
 )
-def test_port_is_lost_when_it_listens_on_other_addresses(row):
+def test_port_that_now_listens_on_other_addresses_is_a_regression(row):
     row.check()
 
 
@@ -193,7 +193,7 @@ def test_port_of_a_dbus_service_is_expected_after_a_boot_only_if_the_service_is_
     assert bool(lasting_listeners(host)) is is_lasting
 
 
-def test_lost_port_of_a_users_unit_suggests_lingering():
+def test_fix_for_a_closed_port_of_a_systemd_user_unit_suggests_enabling_linger():
     before = port(unit="sync.service") | units({"user@1000.service": unit()})
     expected = lost("enable-linger USER`", fix="journalctl -n 50 _SYSTEMD_USER_UNIT=sync.service")
     Case(before, NONE, (expected,), {}, rebooted=False).check()

@@ -74,7 +74,9 @@ def test_service_that_always_restarted_regularly_is_neither_a_restart_loop_nor_a
         ({"skipped": True}, True),
     ],
 )
-def test_inactive_unit_is_a_permanent_loss_only_if_nothing_can_still_start_it(fields, is_final):
+def test_inactive_unit_counts_as_permanently_down_only_if_nothing_can_still_start_it(
+    fields, is_final
+):
     assert [loss.final for loss in compare(STABLE, host("2", 20, **DEAD, **fields)).lost] == [
         is_final
     ]
@@ -117,7 +119,7 @@ def docker(status="running", health="", attached=False, policy="no", project="",
 @pytest.mark.parametrize(
     ("fields", "losses"), [({}, 0), ({"project": "home"}, 1), ({"policy": "always"}, 1)]
 )
-def test_stopped_foreground_container_is_a_loss_only_if_it_ran_as_a_service(fields, losses):
+def test_stopped_foreground_container_is_a_regression_only_if_it_ran_as_a_service(fields, losses):
     before, after = (docker(status, attached=True, **fields) for status in ("running", "exited"))
     assert len(compare(before, after).lost) == losses
 
@@ -126,7 +128,9 @@ def test_stopped_foreground_container_is_a_loss_only_if_it_ran_as_a_service(fiel
     ("interval_s", "checked_at", "is_awaited"),
     [(300, "11:50", False), (300, "11:59", True), (30, "11:50", True)],
 )
-def test_health_check_that_is_not_due_is_listed_and_not_awaited(interval_s, checked_at, is_awaited):
+def test_container_health_check_that_is_not_yet_due_is_listed_as_not_compared(
+    interval_s, checked_at, is_awaited
+):
     checks = ["", f"2030-01-01T{checked_at}:00Z"]
     after = docker(health="starting", interval=interval_s * 10**9, checks=checks)
     changes = compare(docker(health="healthy"), after)
@@ -150,7 +154,9 @@ def test_fix_enables_the_disabled_unit_that_would_have_started_the_lost_unit():
     ("name", "file", "is_awaited"),
     [("ssh", "disabled", False), ("ssh", "enabled", True), ("cups", "disabled", True)],
 )
-def test_sshd_that_the_login_itself_starts_has_no_hold_time(name, file, is_awaited):
+def test_socket_activated_sshd_is_exempt_from_the_minimum_uptime_requirement(
+    name, file, is_awaited
+):
     units = {
         f"{name}.service": Unit(active="active", sub="running", file=file, age_s=1),
         f"{name}.socket": Unit(active="active", sub="running", triggers=(f"{name}.service",)),

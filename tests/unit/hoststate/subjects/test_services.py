@@ -28,7 +28,7 @@ NO_ITEMS, PROGRAM = {"daemons": {}}, {"programs": {"a": "cron"}}
     case("program ended at a boot", PROGRAM, {"programs": {}}, warning("runs"), rebooted=True),
     case("program runs again", PROGRAM, PROGRAM, rebooted=True),
 )
-def test_item_that_a_daemon_no_longer_has_is_lost(row):
+def test_runtime_item_that_a_daemon_no_longer_lists_is_a_regression(row):
     row.check()
 
 
@@ -50,7 +50,7 @@ ONLY_KILLED = warning("the shutdown killed it")
     case("new directory", killed(0), killed(1, key="e"), ONLY_KILLED, rebooted=True),
     case("database server", killed(0) | DATABASE, killed(1), ONLY_KILLED, rebooted=True),
 )
-def test_service_that_the_shutdown_killed_is_lost_only_if_it_left_empty_files(row):
+def test_service_killed_at_shutdown_is_a_regression_only_if_it_left_empty_files(row):
     row.check()
 
 
@@ -62,7 +62,7 @@ def test_jails_are_parsed_from_the_status_of_fail2ban():
     assert parse(JAILS, "|- Number of jail: 2", "`- Jail list: sshd, nginx") == ("nginx", "sshd")
 
 
-def test_custom_items_are_parsed_with_a_digest_for_a_long_value():
+def test_long_value_from_a_custom_collector_is_stored_as_a_digest():
     subject, longest = custom_subject("own"), "x" * LONGEST_VALUE
     lines = ("a", "", "b one  two ", f"c {longest}", f"d {longest}x")
     found = subject.parse(Output({subject.sections[0].name: Answer(lines)}))
@@ -70,7 +70,7 @@ def test_custom_items_are_parsed_with_a_digest_for_a_long_value():
     assert len(found["d"]) == len("digest ") + 12
 
 
-def test_custom_item_that_disappears_or_changes_is_lost():
+def test_missing_or_changed_item_from_a_custom_collector_is_a_regression():
     before, after = (
         HostState(custom={"own": Observed(source="test", value=it)})
         for it in ({"a": "", "b": "1", "c": "1", "d": ""}, {"b": "2", "c": "1", "d": "1"})

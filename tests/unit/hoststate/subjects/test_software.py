@@ -13,7 +13,7 @@ from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import boot, case, lost, note, parse, table
 
 
-def test_modules_are_parsed_with_their_origin_and_users():
+def test_kernel_modules_are_parsed_with_their_origin_and_users():
     found = parse(
         MODULES,
         "kernel/crypto/aes.ko.xz",
@@ -91,7 +91,7 @@ RENAMED = note("does not have under this name: a")
     case("passed to a guest before", device("vfio-pci"), device("")),
     case("unimportant device", device("a", "acpi:a"), device("", "acpi:a")),
 )
-def test_module_or_driver_is_lost_when_the_kernel_should_still_have_it(row):
+def test_missing_kernel_module_or_driver_is_a_regression_if_it_is_still_expected(row):
     row.check()
 
 
@@ -113,13 +113,13 @@ def test_system_parser_returns_kernel_boot_id_and_the_first_os_release():
         ({"wants_reboot": True}, {"wants_reboot": True}),
     ],
 )
-def test_new_kernel_is_reported_as_running_or_waiting(after, expected):
+def test_new_kernel_is_reported_as_running_or_as_awaiting_a_reboot(after, expected):
     before = boot(kernel="6.1", kernels=("6.5",))
     changes = compare(state(**before), state(**boot(**{"kernel": "6.1"} | after)))
     assert changes.model_dump(exclude_defaults=True) == expected
 
 
-def test_packages_are_parsed_without_removed_ones():
+def test_package_list_parser_skips_removed_packages():
     lines = ("config-files a 1", "installed gpg-pubkey 1", "installed b 10", "installed b 9")
     found = parse(PACKAGES, *lines, "unpacked c 1")
     assert found == Packages(versions={"b": "9, 10", "c": "1"}, unfinished=("c",))
@@ -135,7 +135,7 @@ def packages(*names, unfinished=()):
     case("product removed", packages("proxmox-ve"), packages(), lost("has been removed")),
     case("product kept", packages("proxmox-ve", "a"), packages("proxmox-ve")),
 )
-def test_half_installed_package_or_removed_proxmox_ve_is_a_loss(row):
+def test_half_installed_package_or_removed_proxmox_ve_is_a_regression(row):
     row.check()
 
 
@@ -172,6 +172,6 @@ def test_file_that_vanishes_during_the_read_is_ignored():
         (PACKAGES, "not-installed a", "no packages"),
     ],
 )
-def test_incomplete_listing_of_files_or_packages_is_unknown(subject, line, reason):
+def test_incomplete_file_or_package_listing_raises_unknown(subject, line, reason):
     with pytest.raises(Unknown, match=reason):
         parse(subject, line)

@@ -106,7 +106,7 @@ EMERGENCY = units(state="maintenance")
         pending(final=False),
     ),
 )
-def test_unfinished_boot_is_pending_until_it_takes_too_long(row):
+def test_unfinished_boot_is_reported_as_pending_until_the_boot_timeout(row):
     row.check()
 
 
@@ -224,7 +224,7 @@ RETIRED = note("retired or are now skipped: a.service")
         lost("c.service no longer runs"),
     ),
 )
-def test_unit_that_no_longer_runs_is_lost_unless_it_was_meant_to_end(row):
+def test_unit_that_no_longer_runs_is_reported_as_lost_unless_it_was_meant_to_end(row):
     row.check()
 
 
@@ -283,7 +283,7 @@ RESTARTED = pending("has just been restarted by systemd")
     case("stopping", app(), app("deactivating"), pending("is still deactivating")),
     case("starts for the first time", stopped(), app("activating", restarts=1, age_s=1)),
 )
-def test_failed_or_looping_unit_is_lost_unless_it_was_unhealthy_before(row):
+def test_failed_or_restart_looping_unit_is_a_regression_unless_it_was_unhealthy_before(row):
     row.check()
 
 
@@ -336,7 +336,7 @@ def docker(**fields):
         ("a.service", app(file="disabled"), False),
     ],
 )
-def test_only_jobs_login_sessions_and_on_demand_services_may_be_stopped_without_a_loss(
+def test_stopped_unit_is_ignored_only_if_it_is_a_job_login_session_or_on_demand_service(
     owner, parts, expected
 ):
     assert may_be_stopped(state(**parts), owner) is expected
