@@ -91,7 +91,9 @@ def doubts(facts: GuestFacts) -> str:
         (told(AGENT_SILENT), {"agent": False}),
     ],
 )
-def test_one_that_answers_has_booted_at_its_address(facts: GuestFacts, guest: Any) -> None:
+def test_agentless_guest_that_responds_at_the_declared_ip_counts_as_booted(
+    facts: GuestFacts, guest: Any
+) -> None:
     found = observed(Host(STALE), facts, **guest)
     assert (found.booted.value, doubts(found)) == (True, "")
 
@@ -110,26 +112,28 @@ def test_one_that_answers_has_booted_at_its_address(facts: GuestFacts, guest: An
     ],
     ids=["gone", "another card", "the host", "routed"],
 )
-def test_what_proves_no_address_has_a_way_out(change: str, booted: bool | None, doubt: str) -> None:
+def test_unconfirmed_guest_ip_is_reported_with_the_reason_and_an_exemption_to_add(
+    change: str, booted: bool | None, doubt: str
+) -> None:
     found = observed(Host(change), told())
     assert found.booted.value is booted
     assert doubt in doubts(found)
     assert "check: every_source_agrees, targets: [web]" in doubts(found)
 
 
-def test_a_firewall_does_not_hide_the_address() -> None:
+def test_guest_ip_is_confirmed_even_if_the_guest_ignores_ping() -> None:
     deaf = "ip netns exec guest sh -c 'echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all'"
     found = observed(Host(f"{STALE}; {deaf}"), told())
     assert (found.booted.value, doubts(found)) == (None, "")
 
 
-def test_a_host_without_ping(tmp_path: Path) -> None:
+def test_guest_boot_is_detected_from_a_host_without_the_ping_command(tmp_path: Path) -> None:
     tools = f'for it in sh bash ip sleep timeout; do ln -s "$(command -v $it)" {tmp_path}; done'
     found = observed(Host(f"{STALE}; {tools}; PATH={tmp_path}"), told())
     assert (found.booted.value, doubts(found)) == (True, "")
 
 
-def test_ipv6() -> None:
+def test_ipv6_address_of_an_agentless_guest_is_detected() -> None:
     change = (
         "ip address add fd00::11/64 dev br0 nodad; ip -n guest address add fd00::61/64 dev eth0"
     )
@@ -137,7 +141,7 @@ def test_ipv6() -> None:
     assert found.interfaces.value == {MAC: ("fd00::61",)}
 
 
-def test_another_domain_does_not_become_the_declared_guest() -> None:
+def test_reply_from_a_different_mac_does_not_count_as_the_guest_having_booted() -> None:
     found = observed(Host(), told(net0="virtio=52:54:00:00:00:99"))
     assert (found.booted.value, found.interfaces.value) == (None, None)
 
@@ -145,12 +149,14 @@ def test_another_domain_does_not_become_the_declared_guest() -> None:
 @pytest.mark.parametrize(
     "facts", [told(AGENT_SILENT), told(NOT_RUNNING, agent="1"), told(status="paused")]
 )
-def test_one_that_may_hang_is_not_called_booted(facts: GuestFacts) -> None:
+def test_possibly_hung_guest_is_not_reported_as_booted(facts: GuestFacts) -> None:
     assert observed(ScriptedRunner({}), facts) == facts
     assert ("write `agent: false`" in doubts(facts)) is (facts.status.value == "running")
 
 
-def test_the_guard_names_only_one_that_does_not_answer(tmp_path: Path) -> None:
+def test_health_check_refuses_a_drill_only_if_the_agentless_guest_is_unresponsive(
+    tmp_path: Path,
+) -> None:
     asked = request_for(tmp_path)
 
     def refusal(box: GuestFacts) -> str | None:
@@ -162,6 +168,6 @@ def test_the_guard_names_only_one_that_does_not_answer(tmp_path: Path) -> None:
     assert refusal(told(AGENT_SILENT)).endswith("write `agent: false` at guests.box")
 
 
-def test_it_may_hold_a_virtual_address_unseen() -> None:
+def test_virtual_ip_check_is_unproven_if_an_agentless_guest_could_have_the_ip() -> None:
     outside = observed(Host(), told()).interfaces
     assert held(put(moved(), "after", "guests.far.interfaces", outside)).verdict is UNPROVEN

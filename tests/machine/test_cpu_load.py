@@ -11,7 +11,9 @@ from .faulting import bench
 LOOPS = "grep -l 'while :; d[o]' /proc/[0-9]*/cmdline 2>/dev/null | wc -l"
 
 
-def test_the_load_is_proven_and_ended_by_the_dead_man_or_the_harness(tmp_path: Path) -> None:
+def test_cpu_load_is_confirmed_and_then_stopped_by_the_revert_timer_or_by_blackstart(
+    tmp_path: Path,
+) -> None:
     with bench(tmp_path) as host:
         fault = load_cpu("a1", 1)
         plan = host.inject(fault)

@@ -79,7 +79,7 @@ def looks_again(host: Machine, times: int = 3) -> None:
         assert becomes(lambda before=before: looks(host) != before), "it looks no more"
 
 
-def test_it_waits_while_the_harness_lives_and_undoes_once_it_does_not(host: Machine) -> None:
+def test_timer_reverts_the_fault_only_after_the_lease_expires(host: Machine) -> None:
     men = DeadMen(host)
     up_s = int(float(Path("/proc/uptime").read_text().split()[0]))
     men.arm(deadman(lease_s=min(600, up_s // 2)), (MAAS,))
@@ -95,7 +95,7 @@ def test_it_waits_while_the_harness_lives_and_undoes_once_it_does_not(host: Mach
         men.renew(deadman())
 
 
-def test_an_undo_that_fails_is_tried_until_it_holds(host: Machine) -> None:
+def test_timer_retries_a_failing_undo_until_it_succeeds(host: Machine) -> None:
     unit = (*SERVICE, "ExecStartPre=/usr/bin/test -e /var/repaired")
     host.unit("maas.service", *unit)
     DeadMen(host).arm(deadman(), (MAAS,))
@@ -107,13 +107,13 @@ def test_an_undo_that_fails_is_tried_until_it_holds(host: Machine) -> None:
     assert becomes(lambda: DeadMen(host).traces(HOST) == ())
 
 
-def test_a_slow_undo_is_not_cut_off(host: Machine) -> None:
+def test_timer_lets_a_slow_service_start_finish(host: Machine) -> None:
     host.unit("maas.service", *SERVICE, "ExecStartPre=/bin/sleep 6")
     DeadMen(host).arm(deadman(), (MAAS,))
     assert becomes(lambda: runs(host))
 
 
-def test_after_disarming_nothing_is_left_and_nothing_looks(host: Machine) -> None:
+def test_cancelled_timer_leaves_no_files_and_never_fires(host: Machine) -> None:
     men = DeadMen(host)
     men.arm(deadman(), (MAAS,))
     assert {Path(path).name for path in men.traces(HOST)} == {
@@ -127,7 +127,7 @@ def test_after_disarming_nothing_is_left_and_nothing_looks(host: Machine) -> Non
     assert host.run(HOST, "systemctl --failed --no-legend", timeout_s=30).stdout == ""
 
 
-def test_after_a_power_cut_it_undoes_at_the_next_boot(host: Machine) -> None:
+def test_timer_reverts_the_fault_at_the_next_boot_after_a_power_cut(host: Machine) -> None:
     DeadMen(host).arm(deadman(lease_s=600), (MAAS,))
     host.power_cut()
     host.boot()
@@ -135,7 +135,7 @@ def test_after_a_power_cut_it_undoes_at_the_next_boot(host: Machine) -> None:
     assert becomes(lambda: DeadMen(host).traces(HOST) == ())
 
 
-def test_a_disk_that_cannot_be_written_ends_no_healthy_drill_and_stops_no_undo(
+def test_read_only_disk_prevents_neither_lease_renewal_nor_the_undo(
     host: Machine,
 ) -> None:
     men = DeadMen(host)
@@ -150,7 +150,7 @@ def test_a_disk_that_cannot_be_written_ends_no_healthy_drill_and_stops_no_undo(
     assert becomes(lambda: runs(host))
 
 
-def test_a_lease_that_cannot_be_written_is_told_and_nothing_is_changed(host: Machine) -> None:
+def test_unwritable_lease_is_reported_and_prevents_fault_injection(host: Machine) -> None:
     men = DeadMen(host)
     men.arm(deadman(lease_s=600), (MAAS,))
     assert holds(host, f"mount -t tmpfs -o ro none {deadman().run}")
@@ -165,21 +165,21 @@ def test_a_lease_that_cannot_be_written_is_told_and_nothing_is_changed(host: Mac
         men.renew(deadman())
 
 
-def test_an_undo_that_takes_long_is_not_cut_off(host: Machine) -> None:
+def test_timer_lets_a_slow_custom_undo_command_finish(host: Machine) -> None:
     slow = UndoOwn(line="sleep 6 && touch /var/undone", proven_by="[ -e /var/undone ]")
     DeadMen(host).arm(deadman(), (slow,))
     assert becomes(lambda: holds(host, slow.proof()))
     assert becomes(lambda: DeadMen(host).traces(HOST) == ())
 
 
-def test_a_unit_without_its_files_is_a_trace(host: Machine) -> None:
+def test_running_revert_unit_is_listed_as_leftover_even_without_its_files(host: Machine) -> None:
     """As after they were removed by hand while it runs."""
     assert DeadMen(host).traces(HOST) == ()
     assert holds(host, f"systemd-run --quiet --unit={deadman().unit} sleep infinity")
     assert f"{deadman().unit}.service" in DeadMen(host).traces(HOST)
 
 
-def test_it_is_on_disk_before_it_counts_as_armed(host: Machine) -> None:
+def test_timer_files_are_synced_to_disk_during_setup(host: Machine) -> None:
     """After a power cut it must be there, and start by itself."""
     wants = "/etc/systemd/system/timers.target.wants"
     host.program(
@@ -190,7 +190,7 @@ def test_it_is_on_disk_before_it_counts_as_armed(host: Machine) -> None:
     assert {"undo.sh", "check.sh", f"{deadman().unit}.timer"} <= {*synced}
 
 
-def test_it_is_not_armed_where_its_disk_cannot_be_written(host: Machine) -> None:
+def test_timer_setup_is_rejected_on_a_read_only_disk(host: Machine) -> None:
     assert holds(host, "mount -o remount,bind,ro /etc/systemd/system")
     with pytest.raises(Rejected, match=r"could not be armed: .*Read-only"):
         DeadMen(host).arm(deadman(), (MAAS,))
@@ -204,20 +204,24 @@ class TestGuest:
         monkeypatch.setattr(model, "PATIENCE_S", 1)
         monkeypatch.setattr(safety, "ACTION_TIMEOUT_S", 10)
 
-    def test_its_start_is_not_cut_off_nor_begun_anew(self, host: Machine) -> None:
+    def test_timer_neither_interrupts_nor_repeats_a_slow_guest_start(self, host: Machine) -> None:
         host.program("qm", QM.format(slow=16))
         DeadMen(host).arm(deadman(), (GUEST,))
         assert becomes(lambda: holds(host, GUEST.proof()))
         assert becomes(lambda: DeadMen(host).traces(HOST) == ())
         assert host.run(HOST, "wc -l </var/starts", timeout_s=30).stdout.strip() == "1"
 
-    def test_the_kernel_may_choose_it_as_before(self, host: Machine) -> None:
+    def test_guest_started_by_the_timer_has_the_default_oom_score_adjustment(
+        self, host: Machine
+    ) -> None:
         host.program("qm", QM.format(slow=0))
         DeadMen(host).arm(deadman(), (GUEST,))
         assert becomes(lambda: holds(host, "[ -s /var/guest ]"))
         assert host.run(HOST, "cat /var/guest", timeout_s=30).stdout.strip() == "0"
 
-    def test_a_start_of_somebody_else_is_waited_for(self, host: Machine) -> None:
+    def test_undo_does_not_start_a_guest_that_another_task_is_already_starting(
+        self, host: Machine
+    ) -> None:
         host.program("qm", QM.format(slow=0))
         task = "task UPID:one:000A1B2C:00F00F00:6762AAAA:qmstart:100:root@pam:"
         assert holds(host, f"systemd-run --quiet bash -c 'exec -a \"{task}\" sleep infinity'")

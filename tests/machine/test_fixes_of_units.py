@@ -39,7 +39,7 @@ def fix(host: Machine, check: str) -> str:
     return ""
 
 
-def test_units_in_any_state_are_enabled_by_the_fix(host: Machine) -> None:
+def test_suggested_fix_enables_runtime_and_template_units(host: Machine) -> None:
     host.unit("multi-user.target", "[Unit]")
     host.unit("each@.service", *RUNS, *INSTALL)
     text = "\\n".join(RUNS)
@@ -64,7 +64,7 @@ def test_a_failed_transient_unit_is_cleared_by_the_fix(host: Machine) -> None:
     assert not fix(host, "no_unit_has_failed")
 
 
-def test_a_unit_cannot_make_its_own_working_directory(host: Machine) -> None:
+def test_unit_cannot_create_its_working_directory_in_execstartpre(host: Machine) -> None:
     lines = (*RUNS, "WorkingDirectory=/run/wiki", "ExecStartPre=+/bin/mkdir -p /run/wiki")
     host.unit("wiki.service", *lines)
     assert host.run("any", "systemctl start wiki", timeout_s=60).exit_code != 0

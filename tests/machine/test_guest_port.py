@@ -27,7 +27,7 @@ ports
 """
 
 
-def test_a_port_keeps_its_name_until_it_is_in_its_bridge() -> None:
+def test_guest_interface_is_renamed_only_after_joining_the_bridge() -> None:
     need_namespaces("net", "mount")
     (function,) = re.findall(r"(?ms)^name_port\(\) \{.*?^\}", PROGRAM.read_text("utf-8"))
     done = subprocess.run(

@@ -65,7 +65,7 @@ def until(host: Machine, line: str, bound_s: float) -> None:
 
 
 @pytest.mark.parametrize("tool", GUESTS)
-def test_a_start_that_ended_before_the_guest_ran_is_repeated(host: Machine, tool: str) -> None:
+def test_guest_start_is_retried_after_an_early_failure(host: Machine, tool: str) -> None:
     vmid = GUESTS[tool][0]
     did(host, FAILING % 2)
     did(host, f"{tool} start {vmid}")
@@ -84,7 +84,7 @@ def test_a_start_that_ended_before_the_guest_ran_is_repeated(host: Machine, tool
 
 
 @pytest.mark.parametrize("tool", GUESTS)
-def test_a_start_that_always_fails_is_given_up(host: Machine, tool: str) -> None:
+def test_guest_start_is_abandoned_after_four_failed_attempts(host: Machine, tool: str) -> None:
     vmid = GUESTS[tool][0]
     did(host, FAILING % 99)
     did(host, f"{PROGRAM} start {vmid}")

@@ -80,7 +80,9 @@ def running(host: Machine) -> set[str]:
 class TestRead:
     """What is read of such instances; the same from the recorded answers."""
 
-    def test_instances_of_all_projects_with_their_profiles(self, host: CommandRunner) -> None:
+    def test_instances_of_all_projects_are_read_with_profile_settings_applied(
+        self, host: CommandRunner
+    ) -> None:
         facts = IncusDriver().read(host, declared(), NODE)
         instances = {it.id: it for it in facts.instances.value or ()}
         assert {key: (it.status, it.autostarts, it.ephemeral) for key, it in instances.items()} == {
@@ -98,7 +100,9 @@ class TestRead:
             ("lan", "macvlan", "br0")
         ]
 
-    def test_declared_guests(self, host: CommandRunner) -> None:
+    def test_status_addresses_and_config_of_declared_guests_are_read(
+        self, host: CommandRunner
+    ) -> None:
         facts = IncusGuests(host, declared()).observe()
         states = {
             name: (it.status.value, it.onboot.value, it.booted.value) for name, it in facts.items()
@@ -118,12 +122,16 @@ class TestRead:
             "rootfs": "/var/lib/incus/storage-pools/default",
         }
 
-    def test_vitals(self, host: CommandRunner) -> None:
+    def test_status_and_uptime_distinguish_running_from_stopped_instances(
+        self, host: CommandRunner
+    ) -> None:
         guests = IncusGuests(host, declared())
         assert (guests.uptime_and_memory("db").running, guests.status("db")) == (True, "running")
         assert (guests.uptime_and_memory("old").uptime_s, guests.status("old")) == (0, "stopped")
 
-    def test_those_that_run_declared_or_not(self, host: CommandRunner) -> None:
+    def test_running_instances_are_listed_even_if_not_in_the_inventory(
+        self, host: CommandRunner
+    ) -> None:
         guests = running_guests(site(host), NODE)
         assert {it.id: (it.cards, it.transient) for it in guests} == {
             "web": ((mac("web"),), False),
@@ -132,11 +140,13 @@ class TestRead:
             "fleeting": ((mac("fleeting"),), True),
         }
 
-    def test_an_ephemeral_one_is_not_stopped(self, host: CommandRunner) -> None:
+    def test_stopping_an_ephemeral_instance_is_rejected(self, host: CommandRunner) -> None:
         with pytest.raises(Rejected, match=r"fleeting.*ephemeral=false"):
             stop_guest("fleeting").changes(site(host))
 
-    def test_no_secret_is_kept(self, host: CommandRunner) -> None:
+    def test_collected_incus_output_and_rescue_notes_contain_no_secrets(
+        self, host: CommandRunner
+    ) -> None:
         assert SECRET not in repr(IncusDriver().query_raw_output(host, declared(), NODE))
         notes = collect_rescue_notes(host, NODE, ["web", "media_db"])
         assert notes.value is not None, notes.error
@@ -148,7 +158,7 @@ class TestRead:
 class TestChanged:
     """Stopped, started and rebooted, by the commands of faults and their undo."""
 
-    def test_the_dead_man_undoes_a_stop(
+    def test_auto_revert_timer_restarts_a_stopped_instance(
         self, genuine: Machine, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(safety, "TICK_S", 1)
@@ -165,13 +175,17 @@ class TestChanged:
         eventually(lambda: deadmen.disarm(deadman) == ())
         eventually(lambda: drivers.guests.observe()["db"].booted.value)
 
-    def test_another_instance_of_that_name_is_not_started(self, genuine: Machine) -> None:
+    def test_undo_does_not_start_an_instance_with_the_same_name_but_another_mac(
+        self, genuine: Machine
+    ) -> None:
         assert not succeeds(genuine, StartGuest(vmid="old", tool="incus", mac=mac("web")).command())
         deleted = StartGuest(vmid="old", tool="incus", mac="10:66:6a:00:00:99")
         assert succeeds(genuine, deleted.command())
         assert "old" not in running(genuine)
 
-    def test_a_reboot_makes_a_new_process(self, genuine: Machine) -> None:
+    def test_reboot_restarts_a_running_instance_and_is_rejected_for_a_stopped_one(
+        self, genuine: Machine
+    ) -> None:
         guests, process = (
             IncusGuests(genuine, declared()),
             "incus list db --project media -fcsv -cp",
@@ -185,7 +199,9 @@ class TestChanged:
             guests.reboot("old", timeout_s=BOUND_S)
 
 
-def test_the_checks_predict_a_power_cut_and_their_fixes_work(tmp_path: Path) -> None:
+def test_checks_predict_which_instances_stay_off_after_a_power_cut_and_the_fixes_work(
+    tmp_path: Path,
+) -> None:
     with incus_host(tmp_path / "disk") as host:
         set_scene(host)
         failed = failures(host)

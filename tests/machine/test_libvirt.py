@@ -49,7 +49,9 @@ def host(request: pytest.FixtureRequest, tmp_path: Path) -> CommandRunner:
 class TestSeen:
     """What is read of such guests; the same from the recorded answers."""
 
-    def test_each_domain_by_its_whole_name(self, host: CommandRunner) -> None:
+    def test_domains_are_listed_with_full_name_state_and_autostart(
+        self, host: CommandRunner
+    ) -> None:
         domains = collect_domains(host, "kvm1").domains
         assert {
             it.name: (it.running, it.autostart, it.persistent) for it in domains.value or ()
@@ -63,7 +65,7 @@ class TestSeen:
             "lost": OFF,
         }
 
-    def test_where_each_disk_is(self, host: CommandRunner) -> None:
+    def test_disk_paths_of_all_domains_are_collected(self, host: CommandRunner) -> None:
         def disk(number: int, path: str, there: bool = True, **more: str) -> Disk:
             whole = {"domain": uuid(number), "kind": "file", "device": "disk", "target": "vda"}
             return Disk(**{**whole, **more}, path=path, there=there)
@@ -78,7 +80,9 @@ class TestSeen:
             disk(6, f"{IMAGES}/pool/my vol.qcow2", target="vdb"),
         }
 
-    def test_networks_and_pools_and_who_needs_them(self, host: CommandRunner) -> None:
+    def test_networks_and_pools_are_listed_with_the_domains_that_use_them(
+        self, host: CommandRunner
+    ) -> None:
         needed = collect_domains(host, "kvm1").needed.value or ()
         assert {
             (it.kind, it.name): (it.defined, it.autostart, it.active, it.domains) for it in needed
@@ -89,7 +93,9 @@ class TestSeen:
             ("pool", "a pool"): (True, False, False, (uuid(6),)),
         }
 
-    def test_cards_of_a_network_whose_name_has_a_space(self, host: CommandRunner) -> None:
+    def test_nics_are_parsed_when_the_network_name_contains_a_space(
+        self, host: CommandRunner
+    ) -> None:
         seen = {it.name: it.facts for it in survey_domains(host, "kvm1").value or ()}
         config = seen["Windows 10: old"].config.value or {}
         assert {key: text for key, text in config.items() if key.startswith("net")} == {
@@ -99,7 +105,7 @@ class TestSeen:
         assert seen["web"].booted.value is False, "its agent has a channel and is silent"
         assert seen["12"].booted.value is None
 
-    def test_a_guest_by_its_name_or_uuid(self, host: CommandRunner) -> None:
+    def test_guest_status_is_looked_up_by_domain_name_or_uuid(self, host: CommandRunner) -> None:
         guests = LibvirtGuests(host, declared())
         states = {name: guests.status(name) for name in declared().guests}
         assert states == {
@@ -109,7 +115,9 @@ class TestSeen:
         }
         assert guests.uptime_and_memory("web").memory > 1 << 20
 
-    def test_those_that_run(self, host: CommandRunner) -> None:
+    def test_running_domains_are_listed_with_id_macs_and_transient_flag(
+        self, host: CommandRunner
+    ) -> None:
         found = {it.name: it for it in running_guests(site(host), "kvm1")}
         assert {name: (it.id, it.cards) for name, it in found.items()} == {
             "web": ("web", (mac(1),)),
@@ -118,7 +126,9 @@ class TestSeen:
         }
         assert [name for name, it in found.items() if it.transient] == ["fleeting"]
 
-    def test_one_that_would_be_lost_with_its_end_is_not_stopped(self, host: CommandRunner) -> None:
+    def test_stopping_or_rebooting_a_transient_domain_is_rejected(
+        self, host: CommandRunner
+    ) -> None:
         with pytest.raises(Rejected, match="no persistent definition of fleeting"):
             stop_guest("fleeting").changes(site(host))
         with pytest.raises(Rejected, match="the guest is transient"):
@@ -136,7 +146,7 @@ class TestChanged:
     def ok(self, host: Machine, line: str) -> bool:
         return host.run("any", line, timeout_s=60).ok
 
-    def test_a_stop_and_its_undo(self, genuine: Machine) -> None:
+    def test_undo_restarts_a_stopped_domain(self, genuine: Machine) -> None:
         (undo,) = self.STOP.undo()
         assert self.ok(genuine, self.STOP.possible())
         assert self.ok(genuine, self.STOP.command())
@@ -144,19 +154,19 @@ class TestChanged:
         assert self.ok(genuine, undo.command())
         assert self.ok(genuine, undo.proof())
 
-    def test_a_start_that_is_refused_says_why(self, genuine: Machine) -> None:
+    def test_failed_domain_start_reports_the_libvirt_error(self, genuine: Machine) -> None:
         undone = genuine.run("any", StartGuest(vmid="lost", tool="virsh").command(), timeout_s=60)
         assert not undone.ok
         assert f"Cannot access storage file '{IMAGES}/gone.qcow2'" in undone.stderr
 
-    def test_a_reboot_starts_what_has_shut_down(self, genuine: Machine) -> None:
+    def test_reboot_starts_the_domain_again_after_it_shuts_down(self, genuine: Machine) -> None:
         """No system is in the guest that could shut down, so its power is cut meanwhile."""
         guests = LibvirtGuests(genuine, declared())
         genuine.run("any", f"(sleep 2; {QEMU.virsh} destroy web) >/dev/null 2>&1 &", timeout_s=20)
         assert guests.reboot("web", timeout_s=60) == "OK"
         assert guests.uptime_and_memory("web").uptime_s < 60
 
-    def test_a_guest_whose_process_died_is_stopped(self, genuine: Machine) -> None:
+    def test_guest_is_reported_as_stopped_after_qemu_is_killed(self, genuine: Machine) -> None:
         assert self.ok(genuine, "kill -KILL $(cat /run/libvirt/qemu/web.pid); sleep 1")
         assert LibvirtGuests(genuine, declared()).status("web") == "stopped"
         ask(genuine, "start web")
@@ -175,7 +185,7 @@ class TestDaemon:
         assert guests.observe()["web"].status.value is None
         assert guests.has_finished_autostart("kvm1", 0.0) is False
 
-    def test_one_that_hangs(self, genuine: Machine) -> None:
+    def test_hung_libvirtd_is_reported_as_a_timeout(self, genuine: Machine) -> None:
         daemon = "$(systemctl show --property=MainPID --value libvirtd)"
         assert genuine.run("any", f"kill -STOP {daemon}", timeout_s=10).ok
         began = time.monotonic()
@@ -187,13 +197,13 @@ class TestDaemon:
         assert "no answer within" in str(facts.domains.error)
         assert facts.needed.value is None
 
-    def test_one_that_is_off(self, genuine: Machine) -> None:
+    def test_guest_state_is_unknown_while_libvirtd_is_stopped(self, genuine: Machine) -> None:
         assert genuine.run("any", "systemctl stop libvirtd.socket libvirtd", timeout_s=60).ok
         self.unknown(genuine, "failed to connect to the hypervisor")
         assert genuine.run("any", "systemctl start libvirtd", timeout_s=60).ok
         assert LibvirtGuests(genuine, declared()).status("web") == "running"
 
-    def test_a_boot_starts_what_has_autostart(self, genuine: Machine) -> None:
+    def test_only_autostart_domains_run_after_a_host_boot(self, genuine: Machine) -> None:
         """By itself: a question before that must not wake it."""
         genuine.power_cut()
         genuine.boot()
@@ -211,7 +221,7 @@ class TestHooks:
     HOOK = "/etc/libvirt/hooks/qemu"
 
     @pytest.mark.parametrize(("text", "mode", "state", "does"), CASES)
-    def test_a_script(
+    def test_reported_hook_script_state_matches_how_libvirt_treats_the_script(
         self, genuine: Machine, text: str | None, mode: str, state: str, does: str
     ) -> None:
         made = f"cat >{self.HOOK} && chmod {mode} {self.HOOK}"

@@ -65,7 +65,9 @@ def booted(guests: LibvirtGuests, name: str = "web") -> GuestFacts:
 class TestSeen:
     """What is read of them."""
 
-    def test_one_that_has_booted(self, host: Machine, guests: LibvirtGuests) -> None:
+    def test_running_container_is_reported_as_booted_with_address_and_rootfs(
+        self, host: Machine, guests: LibvirtGuests
+    ) -> None:
         first = "$(pgrep --parent $(cat /run/libvirt/lxc/web.pid))"
         line = f"nsenter --net --target {first} ip address add 192.0.2.61/24 dev eth0"
         assert host.run("any", line, timeout_s=20).ok
@@ -76,14 +78,14 @@ class TestSeen:
         assert facts.interfaces.value == {mac(1): ("192.0.2.61",)}
         assert (facts.config.value or {}).get("rootfs") == f"{IMAGES}/web"
 
-    def test_one_that_is_off(self, guests: LibvirtGuests) -> None:
+    def test_stopped_container_is_reported_as_not_booted(self, guests: LibvirtGuests) -> None:
         facts = guests.observe()["off"]
         assert (facts.status.value, facts.onboot.value, facts.booted.value) == (
             *("stopped", False, False),
         )
         assert "not running" in str(facts.interfaces.error)
 
-    def test_one_whose_first_process_is_no_systemd_tells_nothing(
+    def test_boot_state_is_unknown_for_a_container_without_systemd(
         self, host: Machine, guests: LibvirtGuests
     ) -> None:
         shell = "<init>/bin/sleep</init><initarg>600</initarg>"
@@ -99,7 +101,9 @@ class TestSeen:
         assert (facts.status.value, facts.booted.value) == ("running", None)
         assert "cannot tell whether the container has booted" in str(facts.booted.error)
 
-    def test_where_their_trees_are(self, host: Machine) -> None:
+    def test_root_directories_of_containers_are_collected_and_checked_for_existence(
+        self, host: Machine
+    ) -> None:
         disks = collect_domains(host, "kvm1", LXC).disks.value or ()
         assert {(it.domain, it.path, it.there) for it in disks if it.target == "/"} == {
             (uuid(1), f"{IMAGES}/web", True),
@@ -107,16 +111,16 @@ class TestSeen:
             (uuid(3), f"{IMAGES}/lost", False),
         }
 
-    def test_age_and_memory(self, guests: LibvirtGuests) -> None:
+    def test_running_container_reports_plausible_memory_usage(self, guests: LibvirtGuests) -> None:
         vitals = guests.uptime_and_memory("web")
         assert vitals.running
         assert 1 << 20 < vitals.memory < 64 << 20
 
-    def test_guests_of_another_connection_are_others(self, host: Machine) -> None:
+    def test_containers_are_listed_only_on_the_lxc_connection(self, host: Machine) -> None:
         assert len(list_domains(host, "kvm1", LXC)) == 3
         assert list_domains(host, "kvm1") == ()
 
-    def test_those_that_run(self, host: Machine) -> None:
+    def test_running_containers_are_listed_with_id_and_mac(self, host: Machine) -> None:
         (found,) = running_guests(replace(site(host), inventory=declared()), "kvm1")
         assert (found.tool, found.id, found.cards) == ("virsh-lxc", "web", (mac(1),))
 
@@ -126,7 +130,7 @@ class TestChanged:
 
     STOP = StopGuest(vmid="web", tool="virsh-lxc", mac=mac(1))
 
-    def test_a_stop_and_its_undo(self, host: Machine, guests: LibvirtGuests) -> None:
+    def test_undo_restarts_a_stopped_container(self, host: Machine, guests: LibvirtGuests) -> None:
         def ok(line: str) -> bool:
             return host.run("any", line, timeout_s=60).ok
 
@@ -139,14 +143,14 @@ class TestChanged:
         assert ok(undo.command())
         assert ok(undo.proof())
 
-    def test_a_start_that_is_refused_says_why(self, host: Machine) -> None:
+    def test_failed_container_start_reports_the_libvirt_error(self, host: Machine) -> None:
         line = StartGuest(vmid="lost", tool="virsh-lxc").command()
         undone = host.run("any", line, timeout_s=60)
         assert not undone.ok
         # Then libvirt's own reason: no init path, or what failed in taking it away again.
         assert "Failed to start domain 'lost'" in undone.stderr
 
-    def test_a_reboot_is_another_start(self, guests: LibvirtGuests) -> None:
+    def test_reboot_resets_the_container_uptime(self, guests: LibvirtGuests) -> None:
         booted(guests)
         time.sleep(2)
         before = guests.uptime_and_memory("web").uptime_s
@@ -154,11 +158,13 @@ class TestChanged:
         assert guests.uptime_and_memory("web").uptime_s < before
         assert booted(guests).booted.value
 
-    def test_one_that_is_off_cannot_be_rebooted(self, guests: LibvirtGuests) -> None:
+    def test_rebooting_a_stopped_container_is_rejected(self, guests: LibvirtGuests) -> None:
         with pytest.raises(Rejected, match="reboot failed"):
             guests.reboot("off", timeout_s=30)
 
-    def test_a_boot_starts_what_has_autostart(self, host: Machine, guests: LibvirtGuests) -> None:
+    def test_only_autostart_containers_run_after_a_host_boot(
+        self, host: Machine, guests: LibvirtGuests
+    ) -> None:
         """By itself: a question before that must not wake libvirt."""
         host.power_cut()
         host.boot()

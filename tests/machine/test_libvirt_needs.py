@@ -181,7 +181,9 @@ def tried(tmp_path_factory: pytest.TempPathFactory) -> Tried:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_libvirt_and_the_checks_agree(tried: Tried, name: str) -> None:
+def test_checks_fail_exactly_when_libvirt_refuses_to_start_the_domain(
+    tried: Tried, name: str
+) -> None:
     starts, found = CASES[name].starts, [*tried.findings(name, NOW)]
     print(tried.now[name], *found)
     assert bool(tried.now[name]) == bool(found) == (starts == "never")

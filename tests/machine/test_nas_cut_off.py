@@ -42,7 +42,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
 
 
 @pytest.mark.parametrize("end", [Bench.revert, Bench.abandon], ids=["harness", "dead-man"])
-def test_only_the_share_hangs_until_it_is_undone(host: Bench, end) -> None:
+def test_nas_cut_off_blocks_only_the_nfs_port_until_reverted(host: Bench, end) -> None:
     before, fault = host.run("nft list ruleset"), nas_cut_off("a2")
     plan = host.inject(fault)
     if end is Bench.abandon:  # this takes a real time-out, so once is enough

@@ -36,7 +36,7 @@ def seen(host: Machine) -> tuple[Unit, frozenset[str]]:
     )
 
 
-def test_requires_mounts_for_is_an_order_and_a_need(host: Machine) -> None:
+def test_requiresmountsfor_is_read_as_both_an_ordering_and_a_requirement(host: Machine) -> None:
     films, earlier = seen(host)
     assert films.name not in earlier
     assert films.required_by == ()
@@ -49,7 +49,7 @@ def test_requires_mounts_for_is_an_order_and_a_need(host: Machine) -> None:
     assert films.required_by == (DOCKER,)
 
 
-def test_units_of_the_owner_are_seen_after_their_work(host: Machine) -> None:
+def test_locally_defined_oneshot_unit_is_still_listed_after_it_exits(host: Machine) -> None:
     host.unit("once.service", "[Service]", "Type=oneshot", "ExecStart=/bin/true")
     host.unit("many@.service", "[Service]", "ExecStart=/bin/sleep infinity")
     assert host.run("any", "systemctl start once.service", timeout_s=60).ok

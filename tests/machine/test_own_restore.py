@@ -67,7 +67,7 @@ def judged(site: Site, fault: FileRestore) -> Judgement:
     return judgement
 
 
-def test_a_backup_that_is_whole_and_recent_passes(site: Site) -> None:
+def test_custom_restore_passes_for_a_complete_and_recent_backup(site: Site) -> None:
     proof = 'grep -q kept "$INTO"/var/photos/.sentinel && [ "$(date +%Y)" -gt 2000 ]'
     judgement = judged(site, restore(COPY, written=LOG, proof=proof))
     assert judgement.verdict is Verdict.PASS, judgement
@@ -93,7 +93,7 @@ def test_a_backup_that_is_whole_and_recent_passes(site: Site) -> None:
         ("sleep 1; kill -9 $PPID; sleep 60", {}, "unproven", "was killed by something else"),
     ],
 )
-def test_one_that_is_worth_nothing_does_not(
+def test_custom_restore_of_a_bad_backup_does_not_pass_and_leaves_live_data_intact(
     site: Site, command: str, declared: dict[str, object], verdict: str, said: str
 ) -> None:
     judgement = judged(site, restore(command, **declared))
@@ -101,12 +101,12 @@ def test_one_that_is_worth_nothing_does_not(
     assert site.runner.run("box", f"cat {SENTINEL}", timeout_s=20).stdout == "kept\n"
 
 
-def test_it_writes_only_where_it_may(site: Site) -> None:
+def test_custom_restore_command_can_write_to_a_declared_writable_path(site: Site) -> None:
     line = f"{COPY} && echo lock >/var/photos/lock && rm /var/photos/lock"
     assert judged(site, restore(line, writes=("/var/photos",))).verdict is Verdict.PASS
 
 
-def test_it_is_stopped_where_there_is_no_room(site: Site) -> None:
+def test_custom_restore_is_stopped_or_rejected_when_the_disk_is_too_full(site: Site) -> None:
     fault = restore("sleep 60")
     change = fault.step.model_copy(update={"share": 1})
     assert site.runner.run("box", change.command(), timeout_s=20).ok

@@ -50,7 +50,7 @@ def lost(host: Bench, count: int, wait_s: float = 30) -> int:
 
 
 @pytest.mark.parametrize("end", [Bench.revert, Bench.abandon], ids=["harness", "dead-man"])
-def test_packets_are_lost_until_it_is_undone(host: Bench, end) -> None:
+def test_packet_loss_fault_drops_packets_until_reverted(host: Bench, end) -> None:
     before, fault = host.run(STATE), lose_packets("a1", "50%")
     assert lost(host, 60) == 0
     plan = host.inject(fault)
@@ -64,7 +64,7 @@ def test_packets_are_lost_until_it_is_undone(host: Bench, end) -> None:
     assert host.run(STATE) == before
 
 
-def test_a_link_without_traffic_proves_nothing(
+def test_packet_loss_is_not_confirmed_on_an_interface_without_traffic(
     host: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(packet_loss, "EFFECT_S", 0)
@@ -78,7 +78,7 @@ def test_a_link_without_traffic_proves_nothing(
 
 
 @pytest.mark.parametrize("end", [Bench.revert, Bench.abandon], ids=["harness", "dead-man"])
-def test_a_delay_is_a_qdisc_until_it_is_undone(queueing: Bench, end) -> None:
+def test_delay_fault_adds_a_qdisc_that_the_undo_removes(queueing: Bench, end) -> None:
     before, fault = queueing.run(STATE), lose_packets("a1", "0%", delay_ms=5)
     plan = queueing.inject(fault)
     assert not queueing.holds(plan.undo[0].proof())
@@ -88,7 +88,7 @@ def test_a_delay_is_a_qdisc_until_it_is_undone(queueing: Bench, end) -> None:
     assert queueing.run(STATE) == before
 
 
-def test_a_qdisc_of_the_owner_survives(queueing: Bench) -> None:
+def test_packet_loss_and_delay_faults_preserve_a_custom_qdisc(queueing: Bench) -> None:
     delay = lose_packets("a1", "0%", delay_ms=5)
     plan = queueing.inject(delay)
     queueing.run("tc qdisc replace dev eno1 root handle 1: pfifo")

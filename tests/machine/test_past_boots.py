@@ -114,13 +114,13 @@ def past(host: Machine) -> PastBoots:
     return fact.value
 
 
-def test_only_a_reboot_has_a_gap(past: PastBoots) -> None:
+def test_time_between_boots_is_measured_only_for_a_reboot(past: PastBoots) -> None:
     assert [boot.after for boot in past.boots] == ["unknown", "reboot", "poweroff", "abrupt"]
     assert [boot.gap_s is not None for boot in past.boots] == [False, True, False, False]
     assert (past.container, past.persistent) == (True, True)
 
 
-def test_each_boot_counts_from_the_start_of_the_container(past: PastBoots) -> None:
+def test_boot_timings_are_relative_to_the_start_of_the_container(past: PastBoots) -> None:
     assert len(past.typical_boots) == 4
     for boot in past.boots:
         app = boot.units["app.service"]
@@ -130,7 +130,7 @@ def test_each_boot_counts_from_the_start_of_the_container(past: PastBoots) -> No
         assert app.done_s <= boot.guests["app"].done_s <= boot.finished_s < BOUND_S
 
 
-def test_a_shutdown_tells_what_went_when(past: PastBoots) -> None:
+def test_shutdown_history_records_when_each_unit_and_guest_stopped(past: PastBoots) -> None:
     assert [boot.shutdown is not None for boot in past.boots] == [True, True, False, False]
     for shutdown in past.shutdowns:
         app = shutdown.units["app.service"]
@@ -138,20 +138,20 @@ def test_a_shutdown_tells_what_went_when(past: PastBoots) -> None:
         assert app.done_s <= shutdown.units["ssh.service"].done_s <= shutdown.took_s
 
 
-def test_a_restart_is_told_from_boots_and_shutdowns(past: PastBoots) -> None:
+def test_service_restart_is_distinguished_from_boots_and_shutdowns(past: PastBoots) -> None:
     assert list(past.restarts) == ["app.service"]
     (restart,) = past.restarts["app.service"]
     assert restart.stop_s >= 0.15
     assert restart.start_s >= 0.25
 
 
-def test_a_user_without_rights_gets_the_remedy(host: Machine) -> None:
+def test_user_without_journal_access_gets_an_error_with_the_usermod_fix(host: Machine) -> None:
     fact = observed(Through(host, "setpriv --reuid=65534 --regid=65534 --clear-groups"))
     assert not fact.known
     assert "usermod -aG systemd-journal" in str(fact.error)
 
 
-def test_systemd_tells_the_present_boot_when_the_journal_has_lost_it(
+def test_current_boot_is_read_from_systemd_when_the_journal_is_missing(
     host: Machine, past: PastBoots
 ) -> None:
     hidden = "mount -t tmpfs none /var/log/journal && mount -t tmpfs none /run/log && exec sh -s"

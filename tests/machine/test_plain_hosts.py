@@ -46,7 +46,7 @@ def test_lost_address_and_route_are_restored_except_after_a_reboot(host):
         assert host.run(STATE).replace(" linkdown", "") == before.replace(" linkdown", "")
 
 
-def test_only_a_service_that_failed_is_started_again(host):
+def test_undo_restarts_a_killed_service_but_not_a_cleanly_stopped_one(host):
     for name in ("killed", "ended"):
         host.machine.unit(f"{name}.service", "[Service]", "ExecStart=/bin/sleep 600")
     undo = StartKilled(units=("ended.service", "killed.service"))
@@ -60,7 +60,7 @@ def test_only_a_service_that_failed_is_started_again(host):
     assert host.run(find_down_command(undo.units, ())) == "ended.service\n"
 
 
-def test_unit_that_deploys_a_project_is_found(host):
+def test_unit_that_deploys_a_compose_project_is_found(host):
     service = ("[Service]", "WorkingDirectory=/usr", "ExecStart=/bin/echo compose up -d")
     host.machine.unit("pics.service", *service, "[Install]", "WantedBy=all.target")
     host.run("systemctl enable pics")

@@ -48,7 +48,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
         yield host
 
 
-def test_it_boots_from_its_own_disk_and_leaves_nothing_mounted(host: Machine) -> None:
+def test_rack_guest_boots_from_its_disk_and_leaves_no_mounts_after_stopping(host: Machine) -> None:
     text = libvirt.render_domain_xml(LIBVIRT, GUEST)
     ask(host, "define /dev/stdin", text.replace(libvirt.ON_NAS, base.DATA_MOUNT["libvirt"]))
     ask(host, f"start {GUEST.name}")
@@ -63,7 +63,7 @@ def test_it_boots_from_its_own_disk_and_leaves_nothing_mounted(host: Machine) ->
     assert "/run/blackstart-rack/guests" not in host.run("any", "mount", timeout_s=20).stdout
 
 
-def test_without_its_disk_it_is_not_started(host: Machine) -> None:
+def test_rack_guest_fails_to_start_when_the_disk_is_missing(host: Machine) -> None:
     ask(host, "define /dev/stdin", libvirt.render_domain_xml(LIBVIRT, GUEST))
     began = host.run("any", f"virsh --connect lxc:///system start {GUEST.name}", timeout_s=60)
     assert not began.ok

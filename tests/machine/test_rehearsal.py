@@ -163,7 +163,9 @@ def judged(
     return {it.target: f"{it.verdict}: {it.reason}" for it in judgements}
 
 
-def test_copies_run_with_their_addresses_and_no_way_out(site: Site, host: Machine) -> None:
+def test_restored_guests_boot_with_their_declared_ips_on_an_isolated_network(
+    site: Site, host: Machine
+) -> None:
     """One gives the other its address, and the host reaches neither while its rules are there."""
     bridge = "$(ls /sys/class/net | grep ^bsr)"
     reached = "timeout 5 bash -c '</dev/tcp/10.77.0.53/53' 2>/dev/null"
@@ -178,14 +180,16 @@ def test_copies_run_with_their_addresses_and_no_way_out(site: Site, host: Machin
     }
 
 
-def test_what_copies_send_never_leaves_their_host(
+def test_traffic_of_restored_guests_never_leaves_the_hypervisor(
     site: Site, host: Machine, inventory: Inventory
 ) -> None:
     during = LEAK.format(mac=inventory.guests["k3s1"].mac, other="10.77.0.99")
     judged(site, rehearse(turn(host, "k3s1", "maas")), during)
 
 
-def test_a_way_out_ends_it_at_once(site: Site, host: Machine) -> None:
+def test_restore_test_fails_when_a_foreign_interface_joins_the_isolated_bridge(
+    site: Site, host: Machine
+) -> None:
     """A card of another network is added to their bridge while a copy boots."""
     bridge = "$(ls /sys/class/net | grep ^bsr)"
     join = f"until ip link set leak master {bridge}; do sleep 0.1; done"
@@ -197,7 +201,7 @@ def test_a_way_out_ends_it_at_once(site: Site, host: Machine) -> None:
     assert not found["k3s1"].startswith("pass")
 
 
-def test_containers_are_restored_too(site: Site, host: Machine) -> None:
+def test_restored_containers_boot_and_pass_the_restore_test(site: Site, host: Machine) -> None:
     assert judged(site, rehearse(turn(host, "maas", "dns2", "app1"))) == {
         "maas": "pass: the copy booted with the declared address and serves dns/maas",
         "dns2": "pass: the copy booted with the declared address and serves dns/dns2",
@@ -205,7 +209,9 @@ def test_containers_are_restored_too(site: Site, host: Machine) -> None:
     }
 
 
-def test_backups_that_are_worth_nothing(site: Site, host: Machine) -> None:
+def test_restore_test_fails_for_a_truncated_backup_a_failed_boot_or_a_missing_service(
+    site: Site, host: Machine
+) -> None:
     """One ends in the middle, one has a guest that never boots, one that does not serve."""
     rehearsal = rehearse(turn(host, "maas", "k3s1", "k3s2", "k3s3"))
     without(host, GUESTS["k3s1"], "k3s.service")
@@ -220,7 +226,9 @@ def test_backups_that_are_worth_nothing(site: Site, host: Machine) -> None:
     }
 
 
-def test_a_harness_that_dies_while_it_restores_leaves_nothing(site: Site, host: Machine) -> None:
+def test_auto_revert_timer_removes_a_partly_restored_guest_if_blackstart_dies(
+    site: Site, host: Machine
+) -> None:
     """Proxmox VE has no description of the guest at that moment."""
     rehearsal = rehearse(turn(host, "k3s1"))
     plan, men, guard = rehearsal.plan(site), DeadMen(host), DeadMan("rehearsal", "pve1", 3)

@@ -41,7 +41,7 @@ def blackstart(host: Machine, words: str) -> tuple[int, str]:
     return done.exit_code, done.stdout + done.stderr
 
 
-def test_a_timer_begins_the_drill_that_nobody_watches(host: Machine) -> None:
+def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> None:
     added = "add soon --inventory site.yaml --on '*:*:0/20' -- -k node_reboot"
     code, said = blackstart(host, added)
     assert code == 0, said
@@ -75,7 +75,9 @@ def wait_for_service(host: Machine, *states: str) -> None:
         time.sleep(0.5)
 
 
-def test_a_reboot_turns_no_result_into_a_pass(host: Machine) -> None:
+def test_schedule_list_does_not_show_a_failed_or_new_schedule_as_passed_after_a_reboot(
+    host: Machine,
+) -> None:
     for name in ("failed", "new"):
         assert blackstart(host, f"add {name} --inventory site.yaml --on yearly")[0] == 0
     shell(host, f"systemctl set-environment PYTHONPATH={ROOT}")
@@ -89,7 +91,7 @@ def test_a_reboot_turns_no_result_into_a_pass(host: Machine) -> None:
         assert blackstart(host, f"remove {name}")[0] == 0
 
 
-def test_a_schedule_that_is_added_again_has_missed_nothing(host: Machine) -> None:
+def test_re_added_schedule_ignores_the_timestamp_of_the_old_timer(host: Machine) -> None:
     stamps = "/var/lib/systemd/timers"
     shell(host, f"mkdir -p {stamps}; touch -d '2 years ago' {stamps}/stamp-blackstart-again.timer")
     assert blackstart(host, "add again --inventory site.yaml --on yearly")[0] == 0
@@ -100,7 +102,7 @@ def test_a_schedule_that_is_added_again_has_missed_nothing(host: Machine) -> Non
     assert "again" not in shell(host, f"systemctl --failed; ls -R {stamps} /var/lib/site")
 
 
-def test_a_timer_that_is_off_is_told(host: Machine) -> None:
+def test_schedule_list_reports_a_stopped_timer_and_exits_1(host: Machine) -> None:
     assert blackstart(host, "add yearly --inventory site.yaml --on yearly")[0] == 0
     assert blackstart(host, "list")[0] == 0
     assert host.run("any", "systemctl stop blackstart-yearly.timer", timeout_s=30).ok
@@ -113,13 +115,13 @@ def test_a_timer_that_is_off_is_told(host: Machine) -> None:
     assert blackstart(host, "remove yearly")[0] == 0
 
 
-def test_nothing_is_left_of_a_schedule_that_systemd_refuses(host: Machine) -> None:
+def test_invalid_calendar_expression_is_rejected_and_leaves_no_unit_files(host: Machine) -> None:
     code, said = blackstart(host, "add never --inventory site.yaml --on 'Sat 25:00'")
     assert (code, "--on 'Sat 25:00': " in said) == (2, True), said
     assert list((host.disk / "units").rglob("*never*")) == []
 
 
-def test_a_single_time_that_has_passed_is_told_as_missed(host: Machine) -> None:
+def test_one_time_schedule_in_the_past_is_reported_as_missed(host: Machine) -> None:
     soon = f"{datetime.now(UTC) + timedelta(hours=1):%Y-%m-%d %X} UTC"
     assert blackstart(host, f"add once --inventory site.yaml --on '{soon}'")[0] == 0
     unit = host.disk / "units/blackstart-once.service"
@@ -132,7 +134,7 @@ def test_a_single_time_that_has_passed_is_told_as_missed(host: Machine) -> None:
     assert blackstart(host, "remove once")[0] == 0
 
 
-def test_a_missed_run_is_told_and_not_made_up_for(host: Machine) -> None:
+def test_missed_scheduled_drill_is_reported_and_not_run_late(host: Machine) -> None:
     month = "add monthly --inventory site.yaml --on '2020-01-01' --except 2000-01-01"
     assert blackstart(host, month)[0] == 2, "a time that never comes again"
     assert blackstart(host, "add monthly --inventory site.yaml --on 'yearly'")[0] == 0

@@ -31,7 +31,7 @@ def lose_power(host: Bench, plan) -> None:
 
 
 @pytest.mark.parametrize("end", [Bench.revert, Bench.abandon, lose_power])
-def test_supervisor_cannot_start_a_held_unit_until_the_fault_ends(host: Bench, end) -> None:
+def test_stopped_unit_cannot_be_restarted_until_the_fault_is_reverted(host: Bench, end) -> None:
     fault = stop_service("box", "watched")
     plan = host.inject(fault)
     host.run("systemctl start watched.service; systemctl restart watched.service")
@@ -41,7 +41,7 @@ def test_supervisor_cannot_start_a_held_unit_until_the_fault_ends(host: Bench, e
     assert not host.holds("test -e /run/systemd/system/watched.service.d")
 
 
-def test_unloaded_edit_of_a_unit_file_is_not_applied(host: Bench) -> None:
+def test_service_stop_fault_does_not_reload_pending_unit_file_edits(host: Bench) -> None:
     host.machine.unit("edited.service", *RUNS)
     host.run("systemctl start edited && echo Nice=7 >>/etc/systemd/system/edited.service")
     fault = stop_service("box", "watched")
@@ -54,7 +54,7 @@ def test_unloaded_edit_of_a_unit_file_is_not_applied(host: Bench) -> None:
 
 
 @needs("ps")
-def test_daemons_are_found_inside_the_unit_of_the_snap(
+def test_maas_restart_fault_finds_dhcpd_inside_the_snap_unit(
     host: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service, "MAAS_STEADY_S", 0)

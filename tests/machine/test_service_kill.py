@@ -30,7 +30,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
         yield booted
 
 
-def test_a_service_that_systemd_restarts_has_healed(host: Bench) -> None:
+def test_killed_service_counts_as_recovered_when_systemd_restarts_it(host: Bench) -> None:
     fault = kill_service("box", "absent.service", "sturdy.service")
     plan = host.inject(fault)
     assert fault.prove_active(host.site, plan).holds
@@ -40,7 +40,9 @@ def test_a_service_that_systemd_restarts_has_healed(host: Bench) -> None:
 
 
 @pytest.mark.parametrize("end", [Bench.revert, Bench.abandon], ids=["harness", "dead-man"])
-def test_one_that_stays_down_has_not_and_is_started_with_what_it_stopped(host: Bench, end) -> None:
+def test_killed_service_that_stays_down_is_restarted_with_its_dependents_by_the_undo(
+    host: Bench, end
+) -> None:
     fault = kill_service("box", "frail.service", within_s=0.1)
     plan = host.inject(fault)
     assert fault.prove_active(host.site, plan).holds
@@ -53,7 +55,7 @@ def test_one_that_stays_down_has_not_and_is_started_with_what_it_stopped(host: B
     assert host.run("systemctl is-active frail.service bound.service") == "active\nactive\n"
 
 
-def test_a_service_that_runs_on_was_not_killed(
+def test_kill_fault_is_not_confirmed_if_the_service_keeps_running(
     host: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service_kill, "EFFECT_S", 0)
@@ -61,11 +63,11 @@ def test_a_service_that_runs_on_was_not_killed(
     assert not fault.prove_active(host.site, fault.plan(host.site)).holds
 
 
-def test_a_unit_without_a_process_is_refused(host: Bench) -> None:
+def test_kill_fault_is_rejected_for_a_unit_without_a_main_process(host: Bench) -> None:
     with pytest.raises(Rejected, match=r"service-kill cannot be injected.*MainPID"):
         kill_service("box", "done.service").plan(host.site)
 
 
-def test_the_time_to_return_is_a_number() -> None:
+def test_non_numeric_recovery_timeout_raises_scenario_error() -> None:
     with pytest.raises(ScenarioError, match="write a number of seconds"):
         kill_service("box", "sturdy.service", within_s="1m")

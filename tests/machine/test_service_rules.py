@@ -207,7 +207,7 @@ def readings(host):
     return before, read(host)
 
 
-def test_a_healthy_host_has_nothing_to_report(readings):
+def test_healthy_host_has_no_service_configuration_problems(readings):
     facts = readings[0]
     assert (facts.refused.value, facts.unchecked.value) == ({}, {})
     assert (facts.unmet_needs.value, facts.rejected_units.value) == ((), ())
@@ -218,27 +218,27 @@ def expected(cases):
     return {f"{name}.service": result for name, (_, _, result) in cases.items() if result}
 
 
-def test_unmet_needs(readings):
+def test_missing_prerequisites_of_services_are_reported_once_per_unit(readings):
     found = sorted((it.unit, (it.kind, it.name)) for it in readings[1].unmet_needs.value)
     assert len(found) == len(dict(found))
     assert dict(found) == expected(NEEDS)
 
 
-def test_units_that_systemd_rejects(readings):
+def test_units_that_systemd_rejects_are_reported_with_the_cause(readings):
     found = {it.unit: (it.reason, it.culprit) for it in readings[1].rejected_units.value}
     assert found == expected(LOADING)
 
 
-def test_checkers_get_the_arguments_of_their_unit(readings):
+def test_config_validators_run_with_the_arguments_from_the_service_unit(readings):
     assert (readings[1].refused.value, readings[1].unchecked.value) == (expected(CHECKED), {})
 
 
-def test_checkers_write_nothing_and_start_no_daemon(host, readings):
+def test_config_validators_write_nothing_and_start_no_daemon(host, readings):
     written = "/var/app/written /run/written /var/log/web/log /var/app/started"
     assert host.run("any", f"ls -d {written}", timeout_s=30).stdout == ""
 
 
-def test_services_that_changed_after_they_started(readings):
+def test_services_whose_files_changed_after_startup_are_listed(readings):
     found = {it.unit: it.files for it in readings[1].changed_services.value}
     assert found["renewed.service"] == ("/var/app/renewed",)
     assert found["dns.service"] == ("/var/app/dns.conf",)
@@ -247,7 +247,7 @@ def test_services_that_changed_after_they_started(readings):
     assert "untouched.service" not in found
 
 
-def test_a_default_target_for_rescue(host, readings):
+def test_rescue_target_as_the_default_boot_target_is_reported(host, readings):
     host.unit("rescue.target", "[Unit]")
     do(host, "systemctl set-default rescue.target")
     (section,) = (it for it in SECTIONS if it.name == "unit_loading")
@@ -256,7 +256,7 @@ def test_a_default_target_for_rescue(host, readings):
     assert found == ["rescue.target"]
 
 
-def test_a_restart_takes_a_service_off_that_list(host, readings):
+def test_restarted_service_is_no_longer_listed_as_changed_since_startup(host, readings):
     do(host, "systemctl restart renewed")
     (section,) = (it for it in SECTIONS if it.name == "changed_services")
     facts = parse_boot_facts("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})

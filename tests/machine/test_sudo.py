@@ -86,7 +86,9 @@ def sudo_log(host):
 
 
 @pytest.mark.parametrize(("user", "password"), [("free", None), ("typed", PASSWORD)])
-def test_a_command_runs_as_root_with_its_own_input_output_and_status(host, login, user, password):
+def test_sudo_command_runs_as_root_and_preserves_stdin_output_and_exit_code(
+    host, login, user, password
+):
     command = 'id -u; echo "$HOME ${SSH_CONNECTION%% *}"; cat; echo oops >&2; exit 7'
     result = login(user, password).run("nas", command, timeout_s=60, stdin="a\nb")
     assert (result.exit_code, result.stderr) == (7, "oops\n")
@@ -94,7 +96,7 @@ def test_a_command_runs_as_root_with_its_own_input_output_and_status(host, login
     assert "horse" not in sudo_log(host)
 
 
-def test_a_stream_runs_as_root_and_is_binary(login):
+def test_sudo_stream_runs_as_root_and_preserves_binary_data(login):
     with login("typed", PASSWORD).stream("nas", "id -u; cat", timeout_s=60) as channel:
         channel.sendall(bytes(range(256)))
         channel.shutdown_write()
@@ -108,7 +110,7 @@ def test_without_privileges_a_command_runs_as_the_user(login, user):
     assert not runner.privilege("nas", timeout_s=60).uses_sudo
 
 
-def test_a_wrong_password_is_sent_once(host, login, monkeypatch):
+def test_wrong_sudo_password_is_tried_only_once(host, login, monkeypatch):
     monkeypatch.setattr("blackstart.drivers.sudo.RECHECK_S", 0.0)
     before = sudo_log(host).count("incorrect password")
     runner = login("typed", "wrong")
@@ -127,7 +129,7 @@ def test_a_command_that_times_out_is_ended_on_the_host(host, login):
     assert host[0].run("any", gone, timeout_s=30).ok
 
 
-def test_a_refusal_by_sudo_is_not_taken_for_an_exit_status(host, login):
+def test_sudo_refusal_raises_instead_of_returning_an_exit_code(host, login):
     runner = login("free")
     assert runner.run("nas", "sed -i 's/^free/#free/' /etc/sudoers", timeout_s=60).ok
     try:

@@ -42,7 +42,9 @@ def run(host: Machine, line: str) -> int:
     return host.run("any", line, timeout_s=60).exit_code
 
 
-def test_what_stops_with_a_unit_starts_again_with_the_undo(host: Machine, site: Site) -> None:
+def test_undo_restarts_the_dependent_units_that_stopped_with_a_unit(
+    host: Machine, site: Site
+) -> None:
     units = ("nfs-server.service", "zfs-share.service", "other.service")
     assert run(host, f"systemctl start {' '.join(units)}") == 0
     changes = stop_steps_for_unit(site, "any", "nfs-server.service")
@@ -55,14 +57,14 @@ def test_what_stops_with_a_unit_starts_again_with_the_undo(host: Machine, site: 
     assert all(run(host, f"systemctl is-active --quiet {unit}") == 0 for unit in units)
 
 
-def test_a_unit_that_a_command_made_is_not_stopped(host: Machine, site: Site) -> None:
+def test_stopping_a_transient_unit_is_rejected(host: Machine, site: Site) -> None:
     assert run(host, "systemd-run --unit=by-hand.service sleep infinity") == 0
     with pytest.raises(Rejected, match=r"by-hand\.service is a transient unit"):
         stop_steps_for_unit(site, "any", "by-hand.service")
     assert run(host, "systemctl is-active --quiet by-hand.service") == 0
 
 
-def test_a_start_that_takes_long_is_under_way_until_it_is_over(
+def test_slow_unit_start_is_reported_as_in_progress_until_it_finishes(
     host: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The undo waits for a while, then leaves the start to systemd, which goes on with it."""

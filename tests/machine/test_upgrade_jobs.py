@@ -71,7 +71,9 @@ def installed(copy: Machine, postinst: str) -> tuple[str, Log]:
     return state or "running", Log.read(run(copy, "report", "packages"))
 
 
-def test_a_changed_file_is_kept_and_a_script_may_wait_for_its_own_pipe(copy: Machine) -> None:
+def test_upgrade_keeps_an_edited_conffile_and_does_not_mistake_a_pipe_read_for_a_prompt(
+    copy: Machine,
+) -> None:
     (copy.disk / "var/app.conf").write_text("mine\n")
     state, log = installed(copy, "late=$(sleep 1)")
     assert (state, log.asked) == ("ended 0", ("replace /var/app.conf? Your version was kept",))
@@ -79,7 +81,7 @@ def test_a_changed_file_is_kept_and_a_script_may_wait_for_its_own_pipe(copy: Mac
     assert Installed.read(run(copy, "packages")).versions == {"app:all": "1:2"}
 
 
-def test_a_script_that_reads_its_input_is_seen(copy: Machine) -> None:
+def test_package_script_that_waits_for_input_is_detected_with_its_prompt(copy: Machine) -> None:
     if not copy.run(
         "copy", "cat /proc/1/syscall && grep -q '[a-z]' /proc/1/wchan", timeout_s=60
     ).ok:

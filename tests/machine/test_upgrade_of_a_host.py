@@ -70,7 +70,7 @@ def since(before: HostState, host: Machine) -> StateChanges:
     return compare(before, StateReader(host, "any", parts=EVERYTHING).read(before))
 
 
-def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
+def test_harmless_upgrade_and_reboot_report_no_regression(host: Machine) -> None:
     shell(host, "echo 'password = hunter2' >>/etc/web.conf; systemd-run --unit=by-hand sleep 1d")
     before = StateReader(host, "any", parts=EVERYTHING).read_baseline()
     assert before.unread == {}
@@ -95,7 +95,7 @@ def test_a_good_upgrade_and_its_reboot_lose_nothing(host: Machine) -> None:
     )
 
 
-def test_a_unit_that_restarts_in_a_loop_is_lost(host: Machine) -> None:
+def test_unit_in_a_restart_loop_after_an_upgrade_is_reported_as_a_regression(host: Machine) -> None:
     before = StateReader(host, "any", parts=EVERYTHING).read_baseline()
     install(host, 2, start="/bin/false\\nRestart=always\\nRestartSec=50ms\\nStartLimitInterval=0")
     end = time.monotonic() + BOUND_S

@@ -50,7 +50,7 @@ systemctl enable --now notes.service
 
 
 @pytest.mark.timeout(900)
-def test_only_a_drift_and_its_fix_are_notified(tmp_path):
+def test_watch_notifies_only_when_a_misconfiguration_appears_and_when_it_is_fixed(tmp_path):
     if SSHD is None:
         pytest.skip("needs sshd: apt install openssh-server")
     disk = tmp_path / "disk"

@@ -30,7 +30,7 @@ def results_of(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Resu
     return results
 
 
-def test_every_critical_host_check_has_a_drift_or_a_reason() -> None:
+def test_every_critical_host_check_has_a_misconfiguration_case_or_a_stated_exemption() -> None:
     shown = {drift.check for drift in DRIFTS}
     assert not {*CRITICAL} - shown - {*NOT_SHOWN}, "add these to tests/machine/drifts/drifts.yaml"
     assert not (shown | {*NOT_SHOWN}) - {*CRITICAL}, "these are not critical host checks"
@@ -53,7 +53,7 @@ def test_no_critical_check_fails_on_the_healthy_host(
 
 
 @pytest.mark.parametrize("drift", DRIFTS, ids=str)
-def test_root_sees_the_drift_and_no_user_misses_it(
+def test_misconfiguration_fails_the_check_as_root_and_never_passes_as_another_user(
     drift: Drift, results_of: Callable[[str], Results]
 ) -> None:
     verdicts = results_of(drift.host).drifted.get(drift)
