@@ -101,7 +101,7 @@ def assert_blocks_are_freed(site, twin):
 
 
 @pytest.mark.usefixtures("boot_sectors")
-def test_twins_are_placed_by_memory_and_a_killed_workers_twin_is_repeated(site):
+def test_twins_are_assigned_to_workers_by_memory_and_rerun_if_a_worker_is_killed(site):
     workers = site.workers("MEMORY=1e9", "MEMORY=4e9")
     little, big = workers
     (site.directory / "hold").touch()
@@ -133,7 +133,9 @@ def test_twins_are_placed_by_memory_and_a_killed_workers_twin_is_repeated(site):
 
 
 @pytest.mark.usefixtures("boot_sectors")
-def test_twin_is_stopped_when_its_client_gives_up_and_unproven_without_a_worker(site, monkeypatch):
+def test_remote_twin_stops_on_client_timeout_and_is_unproven_if_no_worker_is_left(
+    site, monkeypatch
+):
     (only,) = site.workers("")
     (site.directory / "hold").touch()
     result = site.verify("small")
@@ -164,7 +166,7 @@ def test_secret_that_a_worker_lacks_makes_the_twin_unproven(site):
     assert "no twin was booted: file:/nowhere/id" in done.findings[0].problem
 
 
-def test_scheduler_that_is_lost_after_the_checks_makes_the_twin_unproven(monkeypatch):
+def test_unreachable_dask_scheduler_makes_the_twin_unproven(monkeypatch):
     monkeypatch.setattr("blackstart.plugin.engine.CONNECT_S", 1.0)
     nodes = {"nas": {"address": "127.0.0.1"}}
     inventory = Inventory.model_validate({"site": "home", "domain": "lan", "nodes": nodes})

@@ -88,7 +88,7 @@ def test_checks_are_repeated_once_after_the_twin_only_if_they_timed_out(
     assert (home.run("verify --twin").exit_code, len(calls)) == (exit_code, runs)
 
 
-def test_twin_waits_for_the_checks_after_a_reboot(home, monkeypatch):
+def test_verify_after_reboot_runs_the_checks_before_booting_the_twin(home, monkeypatch):
     order = []
 
     def boot_twins(*arguments):
@@ -103,7 +103,7 @@ def test_twin_waits_for_the_checks_after_a_reboot(home, monkeypatch):
     assert order == ["checks", "twin"]
 
 
-def test_confirmed_loss_is_printed_once_while_the_twin_still_runs(home, monkeypatch):
+def test_confirmed_failure_is_printed_once_while_the_twin_still_runs(home, monkeypatch):
     printed, echo = [], progress.Progress.echo
     monkeypatch.setattr(
         progress.Progress, "echo", lambda self, text: (echo(self, text), printed.append(text))
