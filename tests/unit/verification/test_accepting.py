@@ -42,6 +42,6 @@ def test_skipping_a_check_does_not_hide_its_earlier_accepted_failure(items, erro
 
 
 @pytest.mark.parametrize(("wrong", "listed"), [("ab", ["b"]), ("a", ["a"])])
-def test_accepted_items_are_listed_only_if_no_unaccepted_item_fails(wrong, listed):
+def test_failure_message_lists_accepted_items_only_if_no_unaccepted_item_fails(wrong, listed):
     with deferring_accepted({"a"}):
         assert unaccepted_or_all(wrong, str) == listed

@@ -37,7 +37,9 @@ def test_explain_command_succeeds_after_a_change_script_was_tested_in_a_vm_clone
 
 
 @pytest.mark.parametrize(("harms", "exit_code"), [("cold-start", 0), ("reboot:nas", 3)])
-def test_change_is_blocked_by_checks_of_a_reboot_but_not_of_a_cold_start(home, harms, exit_code):
+def test_change_script_verdict_counts_reboot_checks_but_ignores_cold_start_checks(
+    home, harms, exit_code
+):
     script = home.path / "change.sh"
     script.write_text("true\n")
     home.more = [finding("power", Verdict.UNPROVEN, "no BMC", harms=(harms,))]

@@ -65,7 +65,7 @@ def test_watch_runs_again_30_minutes_after_a_boot(home, monkeypatch):
 
 
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
-def test_printed_accept_command_accepts_exactly_one_loss(home, hosts):
+def test_printed_accept_command_accepts_exactly_one_failure(home, hosts):
     home.disabled, home.broken = {NGINX}, {PHOTOS}
     home.run(f"verify {hosts} --before reboot:nas", named=bool(hosts))
     home.reboot()
@@ -79,7 +79,7 @@ def test_printed_accept_command_accepts_exactly_one_loss(home, hosts):
     assert f"accepted since then: units/{NGINX}, units/{PHOTOS}" in done.output
 
 
-def test_closed_losses_are_shown_with_their_reboot(home):
+def test_reboot_summary_lists_the_failures_that_were_accepted_since_the_reboot(home):
     home.run("verify --before reboot:nas")
     home.broken.add(NGINX)
     home.reboot()
@@ -88,7 +88,7 @@ def test_closed_losses_are_shown_with_their_reboot(home):
     assert re.match(rf"GO .*real reboot.*\nreboot .*\n +accepted since then: units/{NGINX}", text)
 
 
-def test_accepting_an_unknown_path_is_an_error_that_lists_the_open_losses(home):
+def test_accepting_an_unknown_path_is_an_error_that_lists_the_open_failures(home):
     home.run("verify")
     home.broken.add(NGINX)
     home.reboot()
@@ -97,7 +97,7 @@ def test_accepting_an_unknown_path_is_an_error_that_lists_the_open_losses(home):
         home.run("verify --accept nginx")
 
 
-def test_losses_of_a_reboot_are_listed_before_the_blockers_of_checks(home):
+def test_services_lost_in_a_reboot_are_listed_before_failed_checks(home):
     home.run("verify")
     home.broken.add(NGINX)
     home.more = [finding(f"check_{number}", "fail", "would not start") for number in range(6)]

@@ -102,7 +102,9 @@ GONE = Ending("no longer running...: a.service")
         ([run(failure(A, check=TWIN), state=BOTH), run(finding(TWIN))], "wrong", False),
     ],
 )
-def test_pass_closes_a_finding_only_if_the_failed_items_still_run(runs, problem, vanished):
+def test_passing_check_closes_a_finding_only_if_the_affected_services_still_run(
+    runs, problem, vanished
+):
     (item,) = recorded(*runs).findings
     assert (None if item.closed else item.problem, item.details.vanished) == (problem, vanished)
 
@@ -149,7 +151,7 @@ def test_new_failure_message_replaces_the_stored_one_even_while_a_reboot_loss_is
     assert book.findings[0].problem == "new"
 
 
-def test_problem_of_a_pending_package_is_tracked_as_a_warning():
+def test_failed_check_of_a_pending_package_upgrade_is_recorded_as_a_warning():
     due = "upgrade_keeps_a_kernel"
     found = (failure(check=due), failure(check=due, own="a.py", target="x"), failure())
     severities = [it.severity for it in recorded(run(*found)).findings]
@@ -267,7 +269,7 @@ WEB = of_drill("services-answer", target="web")
         (of_drill().closed_at(day(0), "the owner"), GOOD_BOOT, "the owner"),
     ],
 )
-def test_failure_of_a_twin_or_drill_is_closed_only_by_a_later_boot_that_tests_it(
+def test_twin_or_drill_finding_is_closed_only_by_a_later_boot_that_proves_the_fix(
     item, later, closed_by
 ):
     book = recorded(later, findings=[item], boots=[boot(boot_id="recorded")])
@@ -281,6 +283,6 @@ def test_findings_record_keeps_recent_boots_without_duplicates_and_the_latest_ru
 
 
 @pytest.mark.parametrize(("whole", "is_closed"), [(True, True), (False, False)])
-def test_check_that_reports_only_failures_is_closed_only_by_a_complete_run(whole, is_closed):
+def test_finding_of_a_failure_only_check_is_closed_only_by_a_run_of_all_checks(whole, is_closed):
     book = recorded(run(failure(check="declaration_is_needed")), run(whole=whole))
     assert bool(book.findings[0].closed) is is_closed

@@ -29,7 +29,7 @@ def runs(monkeypatch):
     return run
 
 
-def test_guest_that_is_started_by_hand_must_still_have_its_services(runs):
+def test_manually_restarted_guest_still_fails_until_the_services_inside_run_again(runs):
     before = node(container(), inside=SERVING)
     assert runs(rebooted(container(status="stopped")), before) == [("fail", "hosts/nas/guests/web")]
     assert runs(rebooted(container(), inside=IDLE)) == [
@@ -38,13 +38,15 @@ def test_guest_that_is_started_by_hand_must_still_have_its_services(runs):
     assert runs(rebooted(container(), inside=SERVING)) == []
 
 
-def test_unproven_boot_of_a_machine_stays_open_until_it_is_accepted(runs):
+def test_unproven_vm_boot_is_reported_on_every_run_until_accepted(runs):
     silent, path = rebooted(vm(BIOS)), "hosts/nas/guests/nas/boot"
     assert runs(silent, node(vm(BIOS))) == runs(silent) == [("unproven", path)]
     assert runs(silent, accepted=[path]) == runs(silent) == []
 
 
-def test_unit_stopped_on_purpose_in_a_guest_has_a_start_command_for_the_host(runs, monkeypatch):
+def test_fix_for_a_deliberately_stopped_unit_in_a_guest_is_a_command_for_the_hypervisor(
+    runs, monkeypatch
+):
     previous = PreviousBoot(units=frozenset({"nginx.service"}))
     monkeypatch.setattr(stops, "read_previous_boot", lambda *_: previous)
     found = runs(rebooted(container(), inside=IDLE), node(container(), inside=SERVING))

@@ -28,7 +28,7 @@ def test_healthy_peer_of_a_rebooted_host_is_counted_in_the_text_and_json_output(
 
 
 @pytest.mark.parametrize("watch_runs", ["never", "before the reboot", "after the reboot"])
-def test_loss_on_another_host_during_a_planned_reboot_is_a_blocker_until_repaired(
+def test_service_lost_on_a_peer_host_during_a_planned_reboot_blocks_until_repaired(
     home, app, watch_runs
 ):
     home.run("verify --before reboot:nas")
@@ -45,7 +45,7 @@ def test_loss_on_another_host_during_a_planned_reboot_is_a_blocker_until_repaire
     assert after(home)[0] == 0
 
 
-def test_watch_warns_of_a_loss_on_another_host_even_if_it_ran_during_the_reboot(home, app):
+def test_watch_warns_of_a_service_lost_on_a_peer_host_even_if_it_ran_during_the_reboot(home, app):
     home.watch()
     home.reachable = False
     app.running.remove(PHOTOS)
@@ -96,7 +96,7 @@ def test_peer_host_that_becomes_unreachable_blocks_and_is_compared_when_it_retur
     assert (code, "neighbour app: 3 units came back" in text) == (0, True)
 
 
-def test_loss_on_a_peer_host_that_also_rebooted_is_a_blocker(home, app):
+def test_service_lost_on_a_peer_host_that_also_rebooted_is_a_blocker(home, app):
     home.run("verify --before reboot:nas")
     app.broken.add(PHOTOS)
     home.reboot()

@@ -132,7 +132,7 @@ def test_reboot_gets_no_verdict_while_a_service_is_starting_within_the_boot_budg
     assert host.lines == [Ending(f"{A} is still activating")]
 
 
-def test_loss_of_an_earlier_reboot_is_compared_without_waiting(host):
+def test_service_still_missing_from_an_earlier_reboot_fails_without_a_recovery_wait(host):
     good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
     seen = host.observe(host_state("activating", "failed"), 0, [good], snapshot(boot_id="new"))
     assert [(it.verdict, it.items) for it in seen.findings] == [("fail", (A,))]
@@ -166,7 +166,7 @@ def test_unreadable_host_state_is_a_blocker_only_for_verify_after_reboot(
         ((f"units/{A}",), SECOND, UNREAD, []),
     ],
 )
-def test_earlier_state_is_kept_while_something_is_lost_or_recently_unreadable(
+def test_pre_reboot_baseline_is_kept_while_an_item_is_missing_or_recently_unreadable(
     host, missing, age, found, left
 ):
     good = GoodState(snapshot=snapshot(), judged_at=age and NOW - age, missing=missing)
@@ -180,7 +180,7 @@ def docker(status, age_s=None):
     return {"containers": {"web": web, "db": web.model_copy(update={"name": "db-1"})}}
 
 
-def test_only_services_that_the_owner_stopped_before_the_reboot_are_excused(host):
+def test_stopped_service_is_only_a_warning_if_the_owner_stopped_it_before_the_reboot(host):
     host.previous = PreviousBoot(True, frozenset({A}), frozenset({"web-1"}))
     before = snapshot(host_state(**docker("running"), mounts={}))
     seen = host.observe(host_state("inactive", "inactive", **docker("exited")), latest=before)
@@ -258,7 +258,7 @@ def test_service_that_started_after_the_boot_budget_is_not_proven(host, age_s, l
     assert (boot.started_later, "not proven" in boot.summary) == (late, bool(late))
 
 
-def test_summary_names_three_late_services(host):
+def test_reboot_summary_names_three_late_services_and_counts_the_rest(host):
     found = state(**units({f"{it}.service": unit(age_s=1) for it in "abcd"}, age_s=1000))
     summary = host.observe(found, latest=snapshot(found)).memory.boot.summary
     assert summary == Ending("c.service and 1 more (observed...")
@@ -298,7 +298,7 @@ def test_host_state_is_not_saved_during_a_boot_or_if_parts_have_become_unreadabl
         (current(host_state(guests=("container 1",))), ["held", None, "again"]),
     ],
 )
-def test_host_is_read_twice_only_if_something_may_vary(host, latest, reads):
+def test_host_state_is_read_a_second_time_only_if_some_values_may_be_unstable(host, latest, reads):
     seen = host.observe(host_state(guests=()), latest=latest)
     assert (host.reads, seen.memory.services) == (reads, {A: NOW - SECOND, B: NOW})
 

@@ -46,7 +46,9 @@ def parsed(items=ITEMS, **output):
     ],
     ids=["stopped", "restarted", "shutdown", "at boot", "later", "exited", "bound", "both stopped"],
 )
-def test_unit_is_excused_only_if_its_stop_was_requested(marker, events, is_deliberate):
+def test_unit_counts_as_deliberately_stopped_only_if_the_stop_was_requested(
+    marker, events, is_deliberate
+):
     assert bool(parsed(shutdown=[entry(110), marker], units=events).units) is is_deliberate
 
 
@@ -67,7 +69,9 @@ def test_reboot_is_attributed_to_power_loss_only_if_the_previous_boot_has_a_jour
         (0, "09:00", True, True),
     ],
 )
-def test_exited_container_is_excused_only_if_it_was_stopped(code, finished, by_hand, is_deliberate):
+def test_exited_container_counts_as_deliberately_stopped_only_after_a_stop_request(
+    code, finished, by_hand, is_deliberate
+):
     lines = [f"container /web abc exited false {code} 1970-01-01T00:{finished}Z"]
     lines += ["by-hand abc"] if by_hand else []
     assert bool(parsed(docker=lines).containers) is is_deliberate
@@ -93,7 +97,7 @@ REMOVED = entry(50, SUCCEEDED, SCOPE)
         pytest.param("? ? 0", [REMOVED], False, id="unknown times"),
     ],
 )
-def test_missing_container_is_excused_only_with_evidence_of_its_removal(
+def test_missing_container_counts_as_deliberately_removed_only_with_evidence_of_removal(
     directory, scopes, is_deliberate
 ):
     assert (
@@ -110,7 +114,7 @@ def test_container_missing_on_a_peer_host_counts_as_removed_unless_it_has_auto_r
     assert bool(previous.containers) is is_deliberate
 
 
-def test_stop_of_a_users_unit_does_not_excuse_the_systems_unit_of_that_name():
+def test_stop_of_a_user_unit_is_not_attributed_to_the_system_unit_of_the_same_name():
     stop = entry(50, STOPPED).replace('"UNIT"', '"USER_UNIT"')
     previous = parsed(LostItems(10, 400, {"app": (), "user:app": ()}, []), units=[stop])
     problems = [

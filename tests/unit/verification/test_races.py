@@ -37,7 +37,7 @@ def open_races():
     return sorted(race.consumer for item in book().open_findings for race in item.details.races)
 
 
-def test_race_blocks_its_own_run_and_then_only_a_cold_start(home):
+def test_boot_race_fails_the_run_that_finds_it_and_later_blocks_only_a_cold_start(home):
     result = run_races(home, PHOTOS)
     assert result.exit_code == 1
     assert (
@@ -54,7 +54,7 @@ def test_race_blocks_its_own_run_and_then_only_a_cold_start(home):
     assert home.run(COLD_START).exit_code == 1
 
 
-def test_lucky_boot_plain_twin_and_drill_leave_a_race_open(home):
+def test_boot_race_finding_stays_open_after_a_passing_reboot_twin_run_or_drill(home):
     run_races(home, PHOTOS)
     home.reboot(clean=False)
     assert home.run("verify --after reboot:nas").exit_code == 0
@@ -76,23 +76,25 @@ def test_lucky_boot_plain_twin_and_drill_leave_a_race_open(home):
         ((), {"survived": (NGINX, PHOTOS), "is_of_change": True}, [NGINX, PHOTOS]),
     ],
 )
-def test_later_test_closes_only_the_pairs_that_recovered(home, lost, fields, remaining):
+def test_later_race_test_closes_only_the_findings_of_services_that_recovered(
+    home, lost, fields, remaining
+):
     run_races(home, NGINX, PHOTOS)
     run_races(home, *lost, **fields)
     assert open_races() == remaining
     assert home.run(COLD_START).output.count("does not recover") == len(remaining)
 
 
-def test_race_of_a_changed_twin_is_not_recorded(home):
+def test_boot_race_found_in_a_modified_twin_is_not_saved_as_a_finding(home):
     assert run_races(home, PHOTOS, survived=(NGINX,), is_of_change=True).exit_code == 1
     assert (open_races(), book().survived) == ([], {})
 
 
-def test_incomplete_test_is_unproven(home):
+def test_incomplete_boot_race_test_exits_as_unproven(home):
     assert run_races(home, unproven=("Redis was not late",)).exit_code == 3
 
 
-def test_acceptance_covers_only_its_pair(home):
+def test_accepting_one_boot_race_does_not_accept_the_race_of_another_service(home):
     entry = {"check": RACES, "target": "nas", "reason": "known", "until": "2999-01-01"}
     home.declare(accept=[entry | {"item": f"{PHOTOS} before {REDIS}"}])
     assert run_races(home, PHOTOS).exit_code == 0
@@ -103,14 +105,14 @@ def test_acceptance_covers_only_its_pair(home):
     assert len(graph.races) == 2
 
 
-def test_owner_closes_a_race_with_the_printed_command(home):
+def test_printed_close_command_closes_a_boot_race_finding(home):
     run_races(home, PHOTOS)
     home.close_as_printed(home.run(COLD_START).output)
     assert set(home.views().values()) == {"go"}
     assert home.run(COLD_START).exit_code == 0
 
 
-def test_watch_and_status_page_follow_a_race(home):
+def test_watch_and_status_page_report_a_boot_race_until_it_is_fixed(home):
     home.watch()
     run_races(home, PHOTOS)
     assert "photos.service does not recover" in home.watch()
@@ -121,7 +123,7 @@ def test_watch_and_status_page_follow_a_race(home):
     assert set(home.views().values()) == {"go"}
 
 
-def test_host_without_an_inventory_shares_its_races_with_its_site(home):
+def test_boot_race_found_without_an_inventory_also_blocks_runs_with_the_inventory(home):
     named = {"command": "verify root@nas", "named": True}
     assert run_races(home, PHOTOS, **named).exit_code == 1
     assert "verify root@nas --twin --races" in home.run("verify root@nas", named=True).output
@@ -130,7 +132,7 @@ def test_host_without_an_inventory_shares_its_races_with_its_site(home):
     assert home.run(COLD_START).exit_code == 0
 
 
-def test_record_of_format_3_gains_races(home):
+def test_findings_file_in_format_3_is_migrated_to_format_4_to_store_race_results(home):
     file = findings_file(DRILLS, "rack")
     file.parent.mkdir(parents=True)
     file.write_text(json.dumps({"format": 3, "site": "rack"}))

@@ -106,7 +106,9 @@ def test_stored_open_failure_overrides_a_passing_result_and_is_not_shown_twice(
         ({}, None, 0),
     ],
 )
-def test_open_fault_of_a_site_blocks_a_run_on_one_of_its_hosts(home, changes, inventory, count):
+def test_unreverted_fault_is_found_from_another_inventory_with_the_same_ssh_host(
+    home, changes, inventory, count
+):
     Path("other.yaml").write_text(json.dumps(SITE | changes))
     journal = write(
         home.path / "a", ("drill.begin", {"site": "rack", "inventory": inventory}), planned()
@@ -145,7 +147,7 @@ LOSS, CHECK = stored("verify", CAME_BACK), stored("verify", "check")
         (closed(CHECK, 2), day(1), True),
     ],
 )
-def test_old_baseline_is_discarded_once_the_owner_has_closed_its_loss(
+def test_old_baseline_is_discarded_once_the_owner_has_closed_the_related_finding(
     home, item, judged_at, is_kept
 ):
     memory = HostMemory(good=[GoodState(snapshot=snapshot(), judged_at=judged_at)])
@@ -201,7 +203,9 @@ def named_file(address="127.0.0.8:22"):
         ([of_twin()], closed(of_twin(), 1), "named"),
     ],
 )
-def test_twin_failure_is_taken_from_the_record_that_saw_it_last(home, own, named, problem):
+def test_newer_twin_failure_wins_when_the_site_and_host_findings_files_differ(
+    home, own, named, problem
+):
     store(findings_file(DRILLS, "rack"), *(it.model_copy(update={"problem": "own"}) for it in own))
     store(named_file(), named.model_copy(update={"problem": "named"}))
     SiteRecord(INVENTORY, DRILLS).add(Evidence(day(2), []), {"nas": HostMemory()})
@@ -209,7 +213,7 @@ def test_twin_failure_is_taken_from_the_record_that_saw_it_last(home, own, named
     assert [it.problem for it in found] == ([problem] if problem else [])
 
 
-def test_unwritable_record_of_a_host_is_a_warning(home):
+def test_unwritable_findings_file_of_a_host_gives_a_warning(home):
     named_hosts_directory().parent.mkdir(parents=True, exist_ok=True)
     named_hosts_directory().touch()
     record = SiteRecord(INVENTORY, DRILLS)
@@ -246,7 +250,7 @@ def save_result(*findings, **more):
         (failure(notes=("recalled",)), day(2), closed(CHECK, 1), ["wrong"]),
     ],
 )
-def test_status_drops_the_failures_of_the_last_run_that_the_record_has_superseded(
+def test_status_omits_failures_of_the_last_run_that_newer_findings_supersede(
     home, last, began_at, item, problems
 ):
     save_result(last, began_at=began_at)
@@ -295,7 +299,7 @@ def test_custom_check_that_duplicates_a_built_in_one_is_kept_only_if_it_adds_inf
 @pytest.mark.parametrize(
     ("today", "is_expired"), [(date(2030, 1, 1), False), (date(2030, 1, 2), True)]
 )
-def test_acceptance_is_valid_through_its_last_day(today, is_expired):
+def test_risk_acceptance_is_still_valid_on_the_expiry_date(today, is_expired):
     entry = Acceptance(check="check", target="nas", reason="known", until=date(2030, 1, 1))
     inventory = INVENTORY.model_copy(update={"accept": (entry,)})
     assert len(expired_acceptance_findings(inventory, today)) == is_expired

@@ -65,7 +65,7 @@ def test_report_suggests_the_next_command_that_fits_the_options(home, options, e
 
 
 @pytest.mark.parametrize(("act", "is_offered"), [("reboot:closed", False), ("cold-start", True)])
-def test_twin_is_offered_only_if_an_affected_host_has_a_login(home, act, is_offered):
+def test_twin_run_is_suggested_only_if_an_affected_host_has_an_ssh_login(home, act, is_offered):
     home.declare(nodes=SITE["nodes"] | {"closed": {"address": "127.0.0.9", "ssh": "none"}})
     assert bool(verify(home, before=act).report.with_twin) is is_offered
 
@@ -136,7 +136,9 @@ def test_host_state_is_saved_only_by_a_plain_verify_run(home, options, keeps_sta
     ("options", "is_planned"),
     [({}, False), (REBOOT, True), (REBOOT | {"is_unattended": True}, False)],
 )
-def test_only_an_announced_reboot_is_remembered_as_planned(home, options, is_planned):
+def test_reboot_is_recorded_as_planned_only_if_announced_with_verify_before(
+    home, options, is_planned
+):
     inventory = verify(home, **options).inventory
     assert bool(read_memory(memory_file(inventory, "nas")).planned) is is_planned
 
@@ -212,7 +214,7 @@ def test_partial_run_or_change_trial_does_not_replace_the_stored_verify_result(
 
 
 @pytest.mark.parametrize("tries_change", [False, True])
-def test_change_trial_output_omits_the_history_of_the_site(home, tries_change):
+def test_verify_output_omits_the_site_history_when_testing_a_change_script(home, tries_change):
     labels = [label for label, _, _ in lines(verify(home, tries_change=tries_change).report)]
     assert ("history" in labels) is not tries_change
 
@@ -254,7 +256,9 @@ def test_stopped_guest_is_critical_only_after_an_upgrade(home, options, stage, s
 
 
 @pytest.mark.parametrize(("options", "reads"), [({}, 0), (REBOOTED, 1)])
-def test_twin_waits_for_the_checks_only_after_a_reboot(home, monkeypatch, options, reads):
+def test_twin_boot_waits_for_the_checks_to_finish_only_when_verifying_after_a_reboot(
+    home, monkeypatch, options, reads
+):
     calls, seen = [], []
 
     def run_checks(*arguments, **keywords):
@@ -280,7 +284,7 @@ def test_only_a_run_of_all_checks_closes_a_warning_that_it_no_longer_reports(hom
 
 
 @pytest.mark.parametrize(("path", "is_offered"), [(None, True), ("hosts/nas/units/a", False)])
-def test_explain_offers_to_accept_a_whole_check_only_if_the_loss_cannot_be_tolerated(
+def test_explain_suggests_accepting_a_whole_check_only_if_no_allowlist_path_exists(
     path, is_offered
 ):
     stored = {"verdict": "fail", "check": "twin_runs_units", "target": "nas", "claim": ""}
