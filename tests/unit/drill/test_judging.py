@@ -97,7 +97,7 @@ def test_drill_is_unproven_if_no_invariant_returns_a_result(invariants, first):
     assert (drill.judged, STEP in drill.steps) == ([first, UNCHANGED], False)
 
 
-def test_drill_journal_lists_the_losses_of_a_host_with_the_other_differences():
+def test_drill_journal_lists_host_state_regressions_with_the_other_differences():
     drill, tolerate = Drill(), (entry("hosts/nas/ports/81"),)
     inventory = site().model_copy(update={"tolerate": tolerate})
     drill.evaluator.judge([OWN], good(inventory=inventory), {"nas": HostRecord(WELL, BROKEN)})
@@ -119,7 +119,7 @@ def test_outage_outside_the_blast_radius_makes_the_drill_unproven():
     assert drill.judged[-1] == (Reason.OUTSIDE_RADIUS, "guest/far", "unproven")
 
 
-def test_aborted_drill_reports_only_definite_damage():
+def test_aborted_drill_reports_oom_kills_but_skips_the_recovery_checks():
     drill = Drill()
     fails = SimpleNamespace(judge=lambda _: [PASSED.model_copy(update={"verdict": Verdict.FAIL})])
     evidence = put(replace(good(), after=good().before), "after", "hosts.a2.oom_kills", seen(1))

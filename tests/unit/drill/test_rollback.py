@@ -82,7 +82,7 @@ def test_failed_undo_command_is_resent_before_waiting_for_confirmation(
     assert harness.world.clock.now - began < 15.0
 
 
-def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_auto_revert_timer_armed(
+def test_rollback_gives_up_on_a_failing_undo_and_leaves_the_auto_revert_timer_running(
     harness: Harness, journal: Journal, plan: Plan
 ) -> None:
     harness.world.lies.undo_fails["drop-nft-table"] = 10_000

@@ -132,12 +132,12 @@ def test_rollback_tries_three_times_with_a_pause_and_records_each_attempt(
 @pytest.mark.parametrize(
     "result", [CommandResult(1, "armed", "full"), CommandResult(0, "", "full")]
 )
-def test_deadman_is_armed_only_if_its_script_succeeds_and_says_so(result):
+def test_starting_the_auto_revert_timer_raises_unless_the_script_confirms_success(result):
     with pytest.raises(Rejected, match="could not be armed: full"):
         DeadMen(Site(lambda *_: result)).arm(DEADMAN, [UNIT])
 
 
-def test_deadman_needs_an_undo_action_for_its_own_host():
+def test_auto_revert_timer_is_rejected_without_an_undo_action_for_the_same_host():
     with pytest.raises(ValueError, match="at least one"):
         DeadMen(Site()).arm(DEADMAN, [IN_GUEST])
 
@@ -150,18 +150,20 @@ def test_deadman_needs_an_undo_action_for_its_own_host():
         (CommandResult(74, "", "full"), DriverError, "renewed: full"),
     ],
 )
-def test_failed_deadman_renewal_raises_rejected_only_if_the_timer_has_fired(result, error, text):
+def test_failed_renewal_of_the_auto_revert_timer_raises_rejected_only_if_it_has_fired(
+    result, error, text
+):
     with pytest.raises(DriverError, match=text) as caught:
         DeadMen(Site(lambda *_: result)).renew(DEADMAN)
     assert caught.type is error
 
 
-def test_failed_listing_of_deadman_files_raises_rejected():
+def test_failed_listing_of_auto_revert_timer_files_raises_rejected():
     with pytest.raises(Rejected, match="could not check"):
         DeadMen(Site(lambda *_: FAILS)).traces("a1")
 
 
-def test_deadman_id_must_be_safe_in_a_path():
+def test_auto_revert_timer_id_that_is_unsafe_in_a_file_path_is_rejected():
     with pytest.raises(ValueError, match="not a valid id"):
         DeadMan("../a", "a1", 12)
 
@@ -174,7 +176,7 @@ def test_deadman_id_must_be_safe_in_a_path():
         ([True, False], 13, Ending("because the renewals failed...")),
     ],
 )
-def test_deadman_counts_as_fired_once_its_lease_has_passed(hangs, silent_s, trouble):
+def test_auto_revert_timer_counts_as_fired_once_the_lease_has_expired(hangs, silent_s, trouble):
     site = Site()
     site.sleep(100)
     renewal = Renewal(DeadMen(site), DEADMAN, site, iter(hangs).__next__)
