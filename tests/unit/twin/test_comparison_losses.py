@@ -105,7 +105,7 @@ def with_mount(kind):
         ({"workloads": None}, {"workloads": {}}, {"lack": NOT_COMPARED}),
     ],
 )
-def test_twin_loss_records_whether_it_is_pending_and_which_fix_applies_to_the_host(
+def test_twin_failure_records_whether_it_may_still_recover_and_the_fix_for_the_real_host(
     before, twin, expected
 ):
     (loss,), _ = baseline(snapshot(**before)).compare(snapshot(boot_id="twin", **twin))
@@ -117,7 +117,7 @@ def test_failed_unit_is_reported_at_once_even_while_the_twin_is_still_booting():
     assert {it.subject: it.pending for it in found} == {"cron.service": False, "": True}
 
 
-def test_virtual_hosts_are_separate_losses_if_a_twin_limitation_explains_only_one():
+def test_virtual_hosts_are_reported_separately_if_a_twin_limitation_explains_only_one():
     def sites(status):
         remote = site(status, ["192.0.2.99:80"], "remote.lan")
         return site(status, ["192.0.2.10:80"]) | site(status, ["127.0.0.1:80"], "b.lan") | remote
@@ -126,13 +126,13 @@ def test_virtual_hosts_are_separate_losses_if_a_twin_limitation_explains_only_on
     assert [(it.lack is None, len(it.consequences)) for it in found] == [(True, 1), (False, 0)]
 
 
-def test_failed_login_session_and_the_port_that_it_opened_are_one_loss():
+def test_failed_login_session_and_its_closed_port_are_reported_as_one_failure():
     session = Listener(program="a", unit="session-1.scope")
     before = snapshot({"session-1.scope": RUNNING}, {"80/tcp": session})
     assert len(baseline(before).compare(snapshot({"session-1.scope": FAILED}, {}))[0]) == 1
 
 
-def test_device_without_a_driver_is_no_loss_because_the_twin_has_other_devices():
+def test_missing_device_driver_is_ignored_because_the_twin_has_different_hardware():
     before, twin = (snapshot(modules=Modules(devices={"usb:a": it})) for it in ("uas", ""))
     assert baseline(before).compare(twin)[0] == []
 
@@ -150,7 +150,7 @@ def test_host_that_is_still_booting_is_reported_once(twin, unread):
 
 
 @pytest.mark.parametrize(("unit", "count"), [(DEAD, 1), (DISABLED, 2)])
-def test_unit_that_requires_a_failed_one_is_a_loss_of_its_own_if_it_is_disabled_too(unit, count):
+def test_dependent_of_a_failed_unit_is_reported_separately_if_it_is_also_disabled(unit, count):
     before = snapshot(**cron(RUNNING.model_copy(update={"requires": ("nginx.service",)})))
     twin = snapshot({"nginx.service": FAILED, "cron.service": unit})
     assert len(baseline(before).compare(twin)[0]) == count

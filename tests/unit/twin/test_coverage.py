@@ -59,13 +59,13 @@ def hypervisor_trial(*losses, booted=("ha",), tolerate=(), **more):
         ((NOT_STARTED, loss_in_container()), [], "0 of 2 guests"),
     ],
 )
-def test_guest_counts_as_back_only_if_it_booted_without_a_loss(losses, booted, count):
+def test_guest_counts_as_recovered_only_if_it_booted_without_any_regression(losses, booted, count):
     coverage = assess_twin(hypervisor_trial(*losses, booted=booted)).coverage
     assert coverage.describe().startswith(f"{count}, 2 units")
     assert coverage.not_compared == ()
 
 
-def test_twin_summary_lists_uncompared_parts_on_one_line_for_each_guest():
+def test_twin_summary_lists_what_was_not_compared_on_one_line_per_guest():
     tried = hypervisor_trial(replace(NOT_STARTED, lack=NO_NAS), guest_gaps={"200": ["a", "b"]})
     assert assess_twin(tried).coverage.not_compared == (
         f"part of guest ha: {NO_NAS.reason}",
@@ -77,7 +77,7 @@ def test_twin_summary_lists_uncompared_parts_on_one_line_for_each_guest():
     ("loss", "after"),
     [(NOT_STARTED, node(WEB)), (loss_in_container(), node(VM, WEB, inside=BROKEN))],
 )
-def test_lost_guest_has_the_item_and_tolerance_path_that_a_drill_reports(loss, after):
+def test_twin_and_drill_report_a_lost_guest_with_the_same_item_and_allowlist_path(loss, after):
     (expected,) = assess("nas", node(VM, WEB), after).results()
     (reported,) = hypervisor_trial(loss).losses
     assert (reported.item, reported.path) == (expected.item, expected.path)
@@ -86,7 +86,7 @@ def test_lost_guest_has_the_item_and_tolerance_path_that_a_drill_reports(loss, a
 
 
 @pytest.mark.parametrize("module", [upgrade_findings, change_findings])
-def test_modified_twin_reports_its_own_coverage_in_the_summary_and_the_json(module):
+def test_summary_and_json_of_a_modified_twin_count_what_recovered_after_the_change(module):
     (loss,), last = BASELINE.compare(BROKEN)
     tried = trial(
         replace(loss, check=UPGRADE_KEEPS),

@@ -66,7 +66,7 @@ def results(*losses, **changes):
         (Loss(BOOTS, "a", "", lack=NO_NAS), True, BOOTS, "unproven", set()),
     ],
 )
-def test_twin_loss_fails_one_check_and_related_checks_are_not_reported_as_passed(
+def test_regression_in_a_twin_fails_one_check_and_related_checks_are_not_marked_passed(
     loss, logged_in, check, verdict, withheld
 ):
     first, *others = results(Loss(UPGRADE_BOOTS, "a", ""), loss, logged_in=logged_in)
@@ -77,7 +77,7 @@ def test_twin_loss_fails_one_check_and_related_checks_are_not_reported_as_passed
     )
 
 
-def test_each_loss_of_a_twin_becomes_its_own_finding():
+def test_each_regression_in_a_twin_becomes_a_separate_finding():
     found = results(FAILED, Loss(PORTS, "b", ""), Loss(PORTS, "", "", lack=NO_NAS), compared=set())
     assert [(it.check, it.items) for it in found] == [(UNITS, ()), (PORTS, ()), (COMPLETE, ())]
 
@@ -97,12 +97,14 @@ def test_only_differences_that_harm_no_service_are_warnings():
         (replace(FAILED, fix="systemctl enable a"), True, "on nas: systemctl enable a"),
     ],
 )
-def test_fix_offers_a_shell_only_in_a_twin_that_accepts_a_login(loss, logged_in, fix):
+def test_fix_suggests_a_debug_shell_only_if_login_to_the_twin_succeeded(loss, logged_in, fix):
     assert results(loss, logged_in=logged_in)[0].fix == Ending(fix)
 
 
 @pytest.mark.parametrize(("server", "fix"), [("store", "--twin-of nas --twin-of store"), ("x", "")])
-def test_missing_file_server_suggests_a_drill_only_if_it_can_have_a_twin(server, fix):
+def test_twin_drill_is_suggested_for_a_missing_mount_only_if_the_server_can_have_a_twin(
+    server, fix
+):
     mounts = {"/mnt": Mount(source=f"{server}:/a", type="nfs4")}
     nodes = states.SITE["nodes"] | {"store": {"address": "192.0.2.99"}}
     baseline = states.baseline(states.snapshot(mounts=mounts), nodes=nodes)
@@ -115,7 +117,7 @@ def test_missing_file_server_suggests_a_drill_only_if_it_can_have_a_twin(server,
     assert found.endswith(fix) if fix else not found
 
 
-def test_warnings_and_uncompared_parts_are_reported_once():
+def test_warnings_and_the_list_of_skipped_comparisons_appear_in_only_one_finding():
     addresses = {f"192.0.2.{it}/24": Interface(name="eth0") for it in (10, 11, 12, 13)}
     _, assessment = BASELINE.compare(states.snapshot(addresses=addresses, mounts=None))
     found = results(assessment=assessment)
@@ -133,7 +135,7 @@ def test_warnings_and_uncompared_parts_are_reported_once():
         (replace(FAILED, lack=MINOR), Ending("unproven, because no sensor")),
     ],
 )
-def test_loss_description_includes_the_boot_type_a_consequence_and_any_twin_limitation(loss, text):
+def test_failure_message_includes_the_boot_type_a_consequence_and_any_twin_limitation(loss, text):
     assert describe(loss) == text
 
 
@@ -146,7 +148,9 @@ def test_loss_description_includes_the_boot_type_a_consequence_and_any_twin_limi
         (GUESTS, "console: panic", Path("a.png"), 1),
     ],
 )
-def test_screenshot_is_evidence_only_for_the_hosts_own_stuck_boot(check, line, screenshot, count):
+def test_screenshot_is_attached_only_to_the_finding_for_a_stuck_host_boot(
+    check, line, screenshot, count
+):
     loss = Loss(check, "a", "", evidence=(line,))
     assert len(evidence_of(loss, trial(screenshot=screenshot))) == count
 

@@ -87,9 +87,7 @@ NO_DISK = DeadEnd("", "no disk", finds_no_disk=True)
         (IDLE | NO_ADDRESS | {"has_sent_frames": False, "prompt_s": 1}, NETWORK, None),
     ],
 )
-def test_stuck_host_boot_is_excused_only_by_a_twin_limitation_that_could_cause_it(
-    seen, check, excuse
-):
+def test_stuck_host_boot_is_unproven_only_if_a_twin_limitation_could_cause_it(seen, check, excuse):
     loss = host(**seen)
     assert loss.check == check
     assert excuse in loss.lack.reason if excuse else loss.lack is None
@@ -116,7 +114,7 @@ PASSPHRASE = STUCK | {"passphrase": "Unlock"}
         ((), CLOSED | {"prompt_s": AT_PROMPT_S + 1}, "port 80", "too slow"),
     ],
 )
-def test_stuck_guest_boot_is_excused_only_by_a_twin_limitation_that_could_cause_it(
+def test_stuck_guest_boot_is_unproven_only_if_a_twin_limitation_could_cause_it(
     omitted, seen, text, excuse
 ):
     loss = guest(omitted, **seen)
@@ -162,7 +160,9 @@ def test_twin_allows_extra_time_only_for_a_service_that_may_still_start(
         (Loss(UNITS, "a", "", pending=True, lack=NO_NAS), False, NO_NAS),
     ],
 )
-def test_loss_is_unproven_if_it_was_still_starting_or_the_twin_was_slow(loss, slow, lack):
+def test_missing_service_is_unproven_if_it_was_still_starting_or_the_twin_was_slow(
+    loss, slow, lack
+):
     assert judge.excuse_late(loss, slow=slow).lack is lack
 
 
@@ -181,7 +181,7 @@ STARTING = replace(FAILED, pending=True)
         (replace(FAILED, final=False, lack=SLOW), Status.FINAL),
     ],
 )
-def test_twin_waits_only_for_a_loss_that_can_resolve_by_itself(loss, status):
+def test_twin_waits_only_for_a_problem_that_can_resolve_by_itself(loss, status):
     assert judge.status_of(loss) is status
 
 
@@ -208,7 +208,7 @@ def test_twin_boots_again_only_to_confirm_a_failure(boots, known, expected):
     ("boots", "failures"),
     [([A], []), ([A, {}, A], []), ([{}, A, A], ["a"]), ([{}, A, B], ["b"]), ([A, {}, B], [])],
 )
-def test_only_the_last_two_boots_confirm_a_failure(boots, failures):
+def test_failure_is_confirmed_only_if_the_last_two_twin_boots_both_fail(boots, failures):
     assert [key for key, it in judge.confirm(boots).items() if it.lack is None] == failures
 
 
@@ -228,7 +228,7 @@ def test_clean_reboot_is_skipped_if_it_cannot_change_the_verdict(loss, expected)
 
 
 @pytest.mark.parametrize("power_cut", [FAILED, replace(FAILED, lack=NO_NAS)])
-def test_power_cut_result_is_kept_when_the_same_loss_is_unproven_after_a_clean_reboot(power_cut):
+def test_power_cut_failure_is_kept_when_the_same_item_is_unproven_after_a_clean_reboot(power_cut):
     reboot = replace(FAILED, lack=SLOW)
     assert judge.judge_trial([power_cut], [reboot], logged_in=True) == [power_cut]
 

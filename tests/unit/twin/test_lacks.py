@@ -102,7 +102,7 @@ def test_proxy_error_is_unproven_only_when_a_remote_upstream_is_unreachable(
 
 
 @pytest.mark.parametrize(("upstreams", "lack"), [(LOCAL, None), (REMOTE, NO_NETWORK)])
-def test_error_message_in_a_page_is_attributed_like_a_server_error(upstreams, lack):
+def test_error_page_with_status_200_is_attributed_to_a_cause_like_an_http_5xx(upstreams, lack):
     ((key, exchange),) = site(200, upstreams).items()
     answer = Answer(status=200, final=200, shows_error=True)
     after = {key: exchange.model_copy(update={"answer": answer})}
@@ -261,7 +261,7 @@ def test_failed_nfs_mount_unit_in_the_twin_is_reported_once_as_unproven():
 
 
 @pytest.mark.parametrize(("until", "count"), [("2999-01-01", 0), ("2001-01-01", 1)])
-def test_tolerate_entry_for_a_unit_also_covers_its_http_errors_until_the_entry_expires(
+def test_allowlist_entry_for_a_unit_also_covers_its_http_errors_until_the_entry_expires(
     until, count
 ):
     entry = {"path": "hosts/nas/units/nginx.service", "reason": "being replaced", "until": until}

@@ -133,7 +133,7 @@ def test_healthy_twin_is_go_and_its_summary_counts_what_was_compared(run):
     assert DATA not in checks(found, "pass")  # this host's data was not read
 
 
-def test_second_boot_is_compared_with_the_host_as_read_during_that_boot(run):
+def test_second_twin_boot_is_compared_with_a_fresh_read_of_the_real_host(run):
     twin, second_boot, reads = ScriptedTwin(lambda _: BROKEN), threading.Event(), []
 
     def read_host():
@@ -206,7 +206,7 @@ def test_failure_during_slow_disk_reads_is_reported_but_hides_no_later_failure(r
     assert [*new_losses(later, result.losses)] == later
 
 
-def test_service_that_fails_within_the_hold_time_is_no_go(run):
+def test_service_that_fails_within_the_stability_period_is_no_go(run):
     _, found = run(ScriptedTwin(lambda seconds: HEALTHY if seconds < 45 else BROKEN))
     assert decision(found) == "no-go"
 
@@ -254,7 +254,7 @@ def test_changed_sysctl_in_the_twin_is_a_warning_and_stays_go(run):
     assert (decision(found), checks(found, "fail")) == ("go", [UNCHANGED])
 
 
-def test_requests_use_the_twins_network_and_skip_the_excluded_ports(run):
+def test_service_probes_use_the_twins_network_and_skip_the_excluded_ports(run):
     twin = ScriptedTwin(lambda _: HEALTHY)
     result, _ = run(twin, compare={"exclude_ports": [9100]})
     used = {(it.outside.transport, it.options.exclude_ports) for it, _ in twin.reads}

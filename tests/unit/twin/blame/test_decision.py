@@ -32,11 +32,11 @@ def reason(around=AROUND, **case):
     return lack and lack.reason
 
 
-def test_failed_service_is_not_excused_by_its_log_when_it_was_not_traced():
+def test_log_text_alone_does_not_blame_an_untraced_service_failure_on_the_twin():
     assert reason(log=["Network is unreachable"]) is None
 
 
-def test_excuse_for_a_failed_service_names_every_missing_device_mount_and_machine():
+def test_twin_limitation_message_names_every_missing_device_mount_and_machine():
     run = tried(BROKER, followed=frozenset({"/mnt/media/4k/a", "/dev/zigbee"}))
     lack = rule(Case(run=run), AROUND).lack
     assert lack.reason == (
@@ -53,16 +53,16 @@ def test_excuse_for_a_failed_service_names_every_missing_device_mount_and_machin
         (tried(followed=frozenset({"/dev/zigbee"})), NO_HARDWARE),
     ],
 )
-def test_excuse_for_a_failed_service_is_classified_by_the_type_of_missing_dependency(run, kind):
+def test_twin_limitation_is_classified_by_the_type_of_missing_dependency(run, kind):
     assert kind_of(rule(Case(run=run), AROUND).lack) is kind
 
 
 @pytest.mark.parametrize("address", ["127.0.0.53", "::1", "172.17.0.3"])
-def test_failed_service_is_not_excused_when_the_unreachable_peer_is_inside_the_twin(address):
+def test_service_failure_counts_as_real_when_the_unreachable_peer_is_inside_the_twin(address):
     assert reason(run=tried(Peer(address, 5432))) is None
 
 
-def test_failed_service_is_not_excused_when_it_stays_up_after_a_restart():
+def test_service_failure_counts_as_real_when_the_service_stays_up_after_a_restart():
     assert reason(run=tried(BROKER, recovered=True)) is None
 
 
@@ -76,14 +76,14 @@ def test_failed_service_is_not_excused_when_it_stays_up_after_a_restart():
         (Lookup("typo.lan", "203.0.113.53"), "the twin cannot reach 203.0.113.53 port 53"),
     ],
 )
-def test_failed_dns_lookup_excuses_a_service_unless_the_host_cannot_resolve_the_name_either(
+def test_failed_dns_lookup_is_blamed_on_the_twin_only_if_the_real_host_resolves_the_name(
     lookup, expected
 ):
     assert reason(run=tried(lookups=[lookup])) == expected
 
 
 @pytest.mark.parametrize(("device", "is_unproven"), [(CORAL, True), ("/dev/zigbee", False)])
-def test_unopened_host_device_excuses_a_failed_service_only_if_programs_find_it_by_enumeration(
+def test_unopened_host_device_explains_a_failure_in_the_twin_only_if_programs_scan_for_it(
     device, is_unproven
 ):
     run = tried(planted=frozenset({device}))
@@ -91,7 +91,7 @@ def test_unopened_host_device_excuses_a_failed_service_only_if_programs_find_it_
 
 
 @pytest.mark.parametrize("has_route", [True, False])
-def test_ipv6_connection_on_the_host_excuses_a_failed_service_only_if_twin_has_no_ipv6_route(
+def test_ipv6_use_on_the_host_explains_a_service_failure_only_if_the_twin_lacks_ipv6(
     has_route,
 ):
     held = Held(peers=frozenset({Peer("2001:db8::9", 443)}))
@@ -100,7 +100,7 @@ def test_ipv6_connection_on_the_host_excuses_a_failed_service_only_if_twin_has_n
 
 
 @pytest.mark.parametrize(("path", "is_unproven"), [("/mnt/media", True), ("/mnt/media2", False)])
-def test_failed_service_is_excused_when_its_command_line_names_a_missing_nas_mount(
+def test_service_failure_is_blamed_on_the_twin_if_the_command_names_a_missing_nas_mount(
     path, is_unproven
 ):
     status = Status(commands=f"ExecStartPre={{ argv[]=/bin/mountpoint {path} ; }}")
@@ -111,7 +111,7 @@ def test_failed_service_is_excused_when_its_command_line_names_a_missing_nas_mou
     ("harmless", "expected"),
     [([str(BROKER)], f"the twin lacks {CORAL}"), ([str(BROKER), CORAL], None)],
 )
-def test_failed_container_is_excused_by_a_missing_device_unless_it_ran_without_it_before(
+def test_container_failure_is_blamed_on_a_missing_device_unless_it_once_ran_without_it(
     harmless, expected
 ):
     held = Held(frozenset({CORAL}), peers=frozenset({BROKER}))

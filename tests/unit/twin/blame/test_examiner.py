@@ -44,7 +44,7 @@ def test_service_is_unproven_when_its_request_to_another_machine_fails(
 @pytest.mark.parametrize(
     "line", [*(it[0] for it in LACKS), NO_GPU, NO_CORAL, NO_ZIGBEE, "cannot open /mnt/media/db"]
 )
-def test_log_line_alone_does_not_excuse_a_failed_service(twin, line):
+def test_log_line_alone_does_not_downgrade_a_service_failure_to_unproven(twin, line):
     losses = twin.explain(
         {APP: Program([line]), "app": Program([line])},
         devices=ZIGBEE,
@@ -81,7 +81,9 @@ def test_service_with_an_unreachable_peer_is_unproven_despite_an_early_syntax_er
     ],
     ids=["nginx", "docker"],
 )
-def test_service_fails_when_the_host_cannot_resolve_its_name_either(twin, name, line, packets):
+def test_service_with_a_failed_dns_lookup_fails_if_the_lookup_fails_on_the_real_host_too(
+    twin, name, line, packets
+):
     (loss,) = twin.explain({name: Program([line], packets)})
     assert loss.lack is None
     assert any("which the host cannot resolve either" in it for it in loss.evidence)
@@ -104,7 +106,7 @@ def test_container_is_unproven_when_dockers_resolver_cannot_forward_its_query(tw
     ],
     ids=["accepted", "loopback", "own address", "resolved", "no such name", "reverse lookup"],
 )
-def test_answered_or_local_request_does_not_excuse_a_failed_service(twin, packets):
+def test_answered_or_local_request_does_not_downgrade_a_service_failure_to_unproven(twin, packets):
     assert reasons(twin.explain({APP: Program(packets=packets)})) == {APP: None}
 
 
@@ -137,7 +139,7 @@ def test_unit_fails_when_it_opens_a_device_that_the_host_lacks_too(twin):
     assert reasons(losses) == {APP: None}
 
 
-def test_missing_device_excuses_only_the_one_of_eight_failed_units_that_opens_it(twin):
+def test_only_the_failed_unit_that_opens_the_missing_device_is_unproven(twin):
     programs = {f"app{n}.service": Program() for n in range(7)}
     programs["zigbee.service"] = Program(opens=["/dev/zigbee"])
     losses = twin.explain(programs, devices=ZIGBEE)
@@ -376,7 +378,7 @@ def record(tmp_path):
 
 
 @pytest.mark.parametrize("packets", [connect(NAS, 1883), look_up("nas.lan")], ids=["ip", "name"])
-def test_service_fails_when_it_came_back_in_an_earlier_twin_without_the_same_peer(
+def test_unreachable_peer_is_not_blamed_if_the_service_ran_without_it_in_an_earlier_twin(
     twin, record, packets
 ):
     (loss,) = twin.explain({APP: Program(packets=packets)}, held={APP: BROKER}, record=record)
@@ -385,7 +387,9 @@ def test_service_fails_when_it_came_back_in_an_earlier_twin_without_the_same_pee
 
 
 @pytest.mark.parametrize("packets", [connect(NAS, 5432), look_up("nas.lan")], ids=["ip", "name"])
-def test_service_is_unproven_when_it_has_a_new_peer_since_the_earlier_twin(twin, record, packets):
+def test_failed_service_is_unproven_when_it_has_a_new_peer_since_the_earlier_twin(
+    twin, record, packets
+):
     held = {APP: BROKER | Held(peers=frozenset({Peer(NAS, 5432)}))}
     (loss,) = twin.explain({APP: Program(packets=packets)}, held=held, record=record)
     assert loss.lack is not None

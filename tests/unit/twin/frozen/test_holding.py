@@ -117,7 +117,7 @@ def test_frozen_disk_returns_the_original_lvm_volume_and_metadata_after_the_host
     assert seen == before[: free.start] + nas.disk.read_bytes()[free] + before[free.stop :]
 
 
-def test_snapshot_undo_is_journaled_and_armed_before_lvcreate_and_cleaned_up_on_release(nas):
+def test_auto_revert_is_set_up_before_lvcreate_and_cleaned_up_with_the_snapshot(nas):
     with nas.hold(), pytest.raises(Refusal, match="snapshots for twins"), lock(nas):
         pass
     steps = [it for it in nas.events if it in ("arm", "lvcreate", "lvremove") or "stop" in it]
@@ -177,7 +177,7 @@ def test_host_is_not_snapshotted_while_a_drill_holds_the_site_lock(nas):
 @pytest.mark.parametrize(
     ("step", "reason"), [("arm", "could not be armed"), ("vg_seqno", "has changed")]
 )
-def test_host_is_not_snapshotted_when_the_timer_cannot_be_armed_or_the_lvm_layout_changed(
+def test_host_is_not_snapshotted_if_the_revert_timer_fails_or_the_lvm_layout_changed(
     nas, step, reason
 ):
     nas.failing[step] = 1

@@ -172,7 +172,7 @@ def test_guest_restored_only_by_libvirt_guests_fails_after_a_power_cut_but_not_a
     assert finding.problem.startswith("after a power cut, but not after a clean reboot")
 
 
-def test_guest_with_a_new_setting_that_no_twin_applies_is_unproven(verify):
+def test_guest_is_unproven_if_it_has_a_pending_setting_that_the_twin_cannot_test(verify):
     _, found = verify(Libvirt(), replace(WEB, pending=("<cpu>",)))
     assert decision(found) == "unproven"
     assert any("web gets new settings at its next start (<cpu>)" in it.problem for it in found)

@@ -49,21 +49,21 @@ def read(monkeypatch, neighbour_state, opened, declared="192.0.2.20", **options)
     return found["web"].presences, "".join(scripts)
 
 
-def test_guest_survey_records_the_address_and_ports_that_respond_on_the_live_hypervisor(
+def test_guest_scan_records_the_address_and_ports_that_respond_on_the_live_hypervisor(
     monkeypatch,
 ):
     presences, _ = read(monkeypatch, "REACHABLE", ["192.0.2.20/80"])
     assert presences == (Presence(MAC, IPv4Interface("192.0.2.20/25"), (80,), "192.0.2.10"),)
 
 
-def test_guest_survey_omits_a_declared_address_that_is_unreachable_on_the_live_hypervisor(
+def test_guest_scan_omits_a_declared_address_that_is_unreachable_on_the_live_hypervisor(
     monkeypatch,
 ):
     assert read(monkeypatch, "FAILED", [])[0] == ()
 
 
 @pytest.mark.parametrize("address", ["0.0.0.0", "192.0.2.10"])
-def test_guest_survey_ignores_an_address_at_which_the_hypervisor_itself_responds(
+def test_guest_scan_ignores_an_address_at_which_the_hypervisor_itself_responds(
     monkeypatch, address
 ):
     presences, scripts = read(monkeypatch, "REACHABLE", [f"{address}/22"], declared=address)
@@ -71,17 +71,17 @@ def test_guest_survey_ignores_an_address_at_which_the_hypervisor_itself_responds
     assert f"{address}/" not in scripts
 
 
-def test_guest_survey_does_not_connect_to_an_excluded_port(monkeypatch):
+def test_guest_scan_does_not_connect_to_an_excluded_port(monkeypatch):
     _, scripts = read(monkeypatch, "REACHABLE", [], exclude_ports=[445])
     assert "192.0.2.20/80" in scripts
     assert "/445" not in scripts
 
 
-def test_guest_survey_connects_to_no_guest_port_when_requests_are_disabled(monkeypatch):
+def test_guest_scan_connects_to_no_guest_port_when_requests_are_disabled(monkeypatch):
     assert "192.0.2.20/" not in read(monkeypatch, "REACHABLE", [], requests=False)[1]
 
 
-def test_guest_survey_tries_an_address_that_only_this_computer_knows(monkeypatch, tmp_path):
+def test_guest_scan_tries_an_address_found_only_in_the_local_arp_table(monkeypatch, tmp_path):
     (table := tmp_path / "arp").write_text(
         "IP address  HW type  Flags  HW address  Mask  Device\n"
         f"192.0.2.77  0x1  0x2  {MAC}  *  eth0\n"

@@ -42,11 +42,11 @@ def boot_guest(run, monkeypatch, tmp_path):
     return boot_guest
 
 
-def test_healthy_guest_has_no_loss(boot_guest):
+def test_twin_of_a_healthy_guest_reports_no_failure(boot_guest):
     assert all(it.lack and it.lack.minor for it in boot_guest(HEALTHY))
 
 
-def test_service_that_fails_in_the_guest_is_a_loss(boot_guest):
+def test_failed_service_in_the_twin_of_a_guest_is_reported_as_a_failure(boot_guest):
     failures = [(it.check, it.subject) for it in boot_guest(BROKEN) if it.lack is None]
     assert failures == [(UNITS, "nginx.service")]
 

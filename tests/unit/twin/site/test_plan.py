@@ -34,7 +34,7 @@ def test_twin_selection_adds_the_storage_dns_and_dhcp_hosts_that_the_named_machi
     assert select_nodes(HOME, named) == nodes
 
 
-def test_twin_of_with_an_unknown_machine_name_raises_a_usage_error_with_a_suggestion():
+def test_unknown_machine_in_the_twin_of_option_raises_a_usage_error_with_a_suggestion():
     with pytest.raises(UsageError, match=r"--twin-of nsa.*nas"):
         select_nodes(HOME, ["nsa"])
 
@@ -172,7 +172,7 @@ def test_site_plan_raises_unproven_when_the_twins_need_more_memory_than_is_avail
     ("host_has_kvm", "architecture", "left_out"),
     [(True, "aarch64", True), (True, "x86_64", False), (False, "aarch64", False)],
 )
-def test_site_survey_excludes_a_vm_only_when_its_host_has_kvm_and_the_twin_would_not(
+def test_site_scan_excludes_a_vm_only_when_its_host_has_kvm_and_the_twin_would_not(
     monkeypatch, host_has_kvm, architecture, left_out
 ):
     known = home.originals()
@@ -189,7 +189,7 @@ def test_site_survey_excludes_a_vm_only_when_its_host_has_kvm_and_the_twin_would
         assert found.originals["hv"].runs_vms
 
 
-def test_site_survey_raises_unproven_when_no_node_has_an_ssh_login():
+def test_site_scan_raises_unproven_when_no_node_has_an_ssh_login():
     inventory = parse("site: a\ndomain: b\nssh: none\nnodes: {n: {address: 192.0.2.1}}", "a.yaml")
     with pytest.raises(Unproven, match="n: the inventory has no ssh login"):
         survey.survey_site(inventory, None, ["n"])
