@@ -27,7 +27,7 @@ def analyse(observed):
     return analyse_boot_graph(boot_graph(GIVEN, observed), GIVEN.inventory)
 
 
-def test_each_dependency_is_marked_with_its_order():
+def test_each_service_dependency_is_labelled_ordered_unordered_or_tested():
     lines = outlook_lines(analyse(OBSERVED), None)
     assert [(label, text.partition(" (")[0]) for label, text, _ in lines if " uses " in text] == [
         ("unordered", "app on pve1 uses wg-quick@wg0"),
@@ -37,24 +37,24 @@ def test_each_dependency_is_marked_with_its_order():
     ]
 
 
-def test_unordered_dependency_changes_no_prediction():
+def test_unordered_service_dependency_does_not_change_the_boot_prediction():
     plain, observed = analyse(None), analyse(OBSERVED)
     assert observed.verdict is Verdict.PASS
     assert (observed.path, observed.failures) == (plain.path, plain.failures)
     assert observed.prediction.stages() == plain.prediction.stages()
 
 
-def test_unread_ordering_is_not_called_unordered():
+def test_dependency_order_is_unknown_if_the_systemd_ordering_was_not_read():
     graph = boot_graph(GIVEN, ObservedServices({"pve1": server()}))
     assert {link.order for link in graph.uses} == {"unknown"}
 
 
-def test_open_race_fails_the_cold_start_until_it_is_accepted():
+def test_unresolved_boot_race_fails_the_boot_analysis_unless_accepted():
     assert analyse(replace(OBSERVED, races=RACES)).verdict is Verdict.FAIL
     assert analyse(replace(OBSERVED, races=RACES, accepted=RACES)).verdict is Verdict.PASS
 
 
-def test_picture_has_a_row_for_each_dependency():
+def test_boot_graph_image_has_a_row_for_each_dependency():
     (axes,) = figure_of(analyse(replace(OBSERVED, races=RACES))).axes
     texts = {text.get_text() for text in axes.texts}
     assert {"✗ race", "unordered", "tested", "ordered", "redis on pve1", "app on dns2"} <= texts
