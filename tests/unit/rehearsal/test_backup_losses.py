@@ -183,7 +183,7 @@ def test_passing_restore_test_summary_lists_tolerated_differences_and_skipped_co
     assert compared(Rejected("no agent"), {}).summary.endswith("were not compared: no agent")
 
 
-def test_tolerated_loss_in_a_restored_guest_is_listed_and_not_counted_as_recovered(
+def test_allowlisted_failure_in_a_restored_guest_is_listed_and_not_counted_as_recovered(
     compared,
 ) -> None:
     table = compared(app(age_s=60), app("")).table
@@ -193,7 +193,9 @@ def test_tolerated_loss_in_a_restored_guest_is_listed_and_not_counted_as_recover
     ]
 
 
-def test_rehearsal_prints_and_stores_the_coverage_of_a_failed_copy(compared, tmp_path) -> None:
+def test_restore_test_prints_and_stores_recovered_item_counts_for_a_failed_guest(
+    compared, tmp_path
+) -> None:
     comparison = compared(app(), app("failed"))
     harness = Harness(tmp_path, World(shared_site(), LiesOfCopies()))
     drill, turn = harness.drill(budget_s=900.0), Turn(host="a1", copies=copies("box"))

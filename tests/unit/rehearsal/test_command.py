@@ -264,7 +264,7 @@ class TestArmed:
         monkeypatch.setattr("blackstart.cli.rehearse.drill", drill)
         return asked
 
-    def test_restore_test_command_with_arm_hands_its_batches_to_the_drill_runner(
+    def test_restore_test_command_with_the_arm_option_passes_the_plan_to_the_drill_runner(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         code, told = typed("--all", plan=("--arm", "home"), rehearse={"share": 0.65})
