@@ -203,6 +203,6 @@ def test_boot_order_check_counts_the_latency_of_the_first_answer(back_s, verdict
 
 
 @pytest.mark.parametrize(("back_s", "text"), [(1.0, "0.0s to 1.0s"), (290.0, "4m49s to 4m50s")])
-def test_boot_is_timed_from_the_first_sample_after_power_on_to_the_last(back_s, text):
+def test_observed_boot_time_is_derived_from_the_probe_samples_after_power_on(back_s, text):
     found = judged(drill(node__nas1=back_s))["stage 1"]
     assert any(it.startswith("node/nas1: predicted") and it.endswith(text) for it in found.evidence)

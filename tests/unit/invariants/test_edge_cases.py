@@ -62,7 +62,7 @@ def test_failed_invariant_shows_three_reasons_and_keeps_all_as_evidence(reasons,
         (SimpleNamespace(), "a1", ""),
     ],
 )
-def test_built_in_invariant_without_targets_is_recognised_before_the_drill(
+def test_built_in_invariant_explains_before_the_drill_why_it_has_nothing_to_check(
     invariant, target, reason
 ):
     assert explain_missing_targets(invariant, site(), target) == reason
@@ -84,7 +84,9 @@ def with_details(probe, detail):
         ((995, 9999), "too late", None, "pass", ""),
     ],
 )
-def test_maas_that_stays_down_fails_with_its_last_error(down, detail, broken, verdict, reason):
+def test_maas_check_fails_with_the_last_error_when_maas_stays_down(
+    down, detail, broken, verdict, reason
+):
     evidence = replace(maas_drill(down), ended_at=990.0)
     probe = with_details(evidence.during[0], lambda it: detail.format(it.at) * (it.at >= 990))
     probe = probe.model_copy(update={"broken": broken})
@@ -142,7 +144,7 @@ def test_sampling_gap_next_to_an_outage_is_counted_as_part_of_one_possible_outag
         (20, 999, "fail", "could only answer ... at 120.0; ..."),
     ],
 )
-def test_other_dns_server_must_resolve_every_name_without_its_cache(
+def test_dns_failover_passes_only_if_the_second_server_resolves_every_name_uncached(
     withheld_s, cached_until, verdict, reason
 ):
     def detail(sample: Sample) -> str:
@@ -270,7 +272,7 @@ def test_lost_virtual_ip_is_unproven_if_its_host_was_unreadable_before_the_fault
     assert virtual.held(evidence).verdict == "unproven"
 
 
-def test_expected_and_unread_differences_are_not_counted_as_changes():
+def test_drift_check_ignores_expected_differences_and_unreadable_values():
     evidence = put(good(), "after", "hosts.a1.uptime_s", seen(5.0))
     assert first(nothing_else_changed(date.min), evidence) == first(
         nothing_else_changed(date.min), good()

@@ -91,12 +91,14 @@ SILENT = series("guest/box", ended=190.0)
         (series("guest/far", (90.0, 111.0)), {}, "pass", "10s to 11s..."),
     ],
 )
-def test_recovery_passes_only_if_it_certainly_met_its_budget(probe, changes, verdict, reason):
+def test_recovery_passes_only_if_the_upper_bound_is_within_the_time_limit(
+    probe, changes, verdict, reason
+):
     found = judged(probe, **changes)
     assert (found.verdict, found.reason) == (verdict, Ending(reason))
 
 
-def test_broken_probe_does_not_hide_the_failure_of_the_next_one():
+def test_crashed_probe_does_not_hide_a_failure_that_another_probe_detects():
     assert judged(box(110).model_copy(update={"broken": "x"}), box(150)).verdict == "fail"
 
 
@@ -104,7 +106,7 @@ def test_passed_recovery_reports_the_time_of_the_slowest_probe():
     assert judged(series("guest/box"), box(101.5), box(120), box(110)).reason == Ending("to 20s...")
 
 
-def test_evidence_of_a_probe_that_did_not_recover_has_its_last_failure():
+def test_evidence_for_an_unrecovered_target_includes_the_last_probe_error():
     assert judged(box(999)).evidence[-1] == Ending("not recovered, last failure 1m40s...budget 30s")
 
 
@@ -183,7 +185,7 @@ def test_host_outside_the_blast_radius_is_reported_if_it_was_down_for_more_than_
     assert [*outages_outside_radius(evidence)] == [(subject, down_s)] * is_reported
 
 
-def test_recovery_ends_when_the_first_lasting_success_has_arrived():
+def test_recovery_time_includes_the_latency_of_the_first_stable_successful_probe():
     probe = sampled("+++-+++++++")
     slow = tuple(it.model_copy(update={"latency_s": 0.5 * (it.at == 4)}) for it in probe.samples)
     assert measure_recovery(probe.model_copy(update={"samples": slow}), 2, 10, 3).upper_s == 2.5
