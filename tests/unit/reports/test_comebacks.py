@@ -66,7 +66,9 @@ def change(directory: Path, **fields: Any) -> None:
     summary.write_text(json.dumps(json.loads(summary.read_text()) | fields))
 
 
-def test_a_past_drill_has_its_measurements_configuration_and_forecast(tmp_path: Path) -> None:
+def test_past_drill_is_loaded_with_measurements_guest_configuration_and_forecast(
+    tmp_path: Path,
+) -> None:
     made = Forecast(occasion=Occasion(fault="reboot"), counted_from="start", returns=())
     steps = {STEP: made.model_dump(mode="json"), "recover.end": {"missing": ["guest/docker1"]}}
     directory = drill(tmp_path, 1, withheld_s=30.0, steps=steps)

@@ -50,7 +50,7 @@ def result(home: Path, name: str, status: str, message: str = "", drill: str = "
 
 
 @pytest.mark.parametrize("held_s", [20.0, 0.0])
-def test_every_page_says_that_recovery_time_excludes_the_hold(
+def test_every_report_page_says_that_recovery_time_excludes_the_fault_duration(
     tmp_path: Path, held_s: float
 ) -> None:
     directory = make(tmp_path / "drills", Story(held_s=held_s))
@@ -206,7 +206,7 @@ def test_overview_lists_every_drill_of_a_large_run(
     assert "2 older drills are not shown" in shown(tmp_path)
 
 
-def test_a_simulated_drill_says_so_beside_its_verdict(
+def test_overview_labels_a_simulated_drill_next_to_the_verdict(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     begin = told._begin
@@ -225,7 +225,9 @@ def test_overview_links_each_drill_to_its_own_page_and_its_allure_result(tmp_pat
     assert "no usable Node.js" in text
 
 
-def test_each_site_has_its_own_table_of_stand_ins(tmp_path: Path) -> None:
+def test_overview_lists_real_and_simulated_components_separately_for_each_site(
+    tmp_path: Path,
+) -> None:
     for number, site in enumerate(("rack", "home")):
         make(tmp_path / "drills", Story(site=site), number)
     rack, home = (

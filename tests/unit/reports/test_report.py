@@ -89,7 +89,9 @@ def test_report_command_prints_the_location_of_the_report_and_how_to_open_it(
 
 
 @pytest.mark.usefixtures("without_pictures")
-def test_a_report_without_allure_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_explains_why_the_allure_report_is_missing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     make(tmp_path / "drills", told.PASSED)
     silent = program(tmp_path / "node", "exit 0")
     monkeypatch.setattr(allure_program, "find_node", lambda **_: Node(silent, ("npm",)))
@@ -139,7 +141,7 @@ def test_report_does_not_overwrite_a_directory_with_unrelated_files(
 
 
 @pytest.mark.usefixtures("without_pictures")
-def test_a_report_of_an_earlier_version_is_replaced(
+def test_report_directory_from_an_earlier_version_is_overwritten(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     make(tmp_path / "drills", told.PASSED)
@@ -286,7 +288,9 @@ def test_allure_results_are_not_prepared_if_allure_cannot_be_installed(tmp_path:
 
 @pytest.mark.usefixtures("offline")
 @pytest.mark.parametrize("simulated", [True, False])
-def test_a_report_without_allure_keeps_the_earlier_page(tmp_path: Path, simulated: bool) -> None:
+def test_earlier_allure_page_is_kept_when_allure_is_unavailable(
+    tmp_path: Path, simulated: bool
+) -> None:
     out = render(tmp_path / "results").parent
     (out / "allure.html").write_text("earlier")
     (out / "drills/gone.html").touch()

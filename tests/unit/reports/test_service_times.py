@@ -58,7 +58,7 @@ def test_service_that_recovers_after_the_boot_budget_of_its_host_is_a_warning(
     assert ("back after the host's budget: nginx on pve1" in output) is is_late
 
 
-def test_terminal_lists_what_was_not_compared_on_a_guest_that_is_no_target(tmp_path):
+def test_terminal_lists_skipped_comparisons_even_for_a_guest_outside_the_drill_targets(tmp_path):
     recorded, summary = drill(tmp_path, ())
     router = HostComparison(host="router", uncompared=("answers: no Python",))
     output = terminal(recorded, summary.model_copy(update={"hosts": (router,)}))

@@ -98,24 +98,24 @@ def test_status_page_leads_with_no_go_even_if_no_drill_has_run(log):
     assert tiles["pve2"].startswith("No known problem Checks only")
 
 
-def test_a_go_for_one_host_does_not_hide_a_blocker_of_another():
+def test_passing_host_does_not_hide_the_blocking_failure_of_another_host():
     verified(finding("app1", FAIL), before="reboot:pve1")
     assert history()[1].startswith("NO-GO pve2 is not safe to reboot")
 
 
-def test_a_blocker_that_belongs_to_no_host_is_a_no_go():
+def test_blocking_failure_without_a_host_makes_the_site_status_no_go():
     verified(finding("vip", FAIL))
     assert history()[1].startswith("NO-GO The site is not ready")
 
 
-def test_a_no_go_for_an_undeclared_guest_marks_its_node():
+def test_no_go_for_an_undeclared_guest_is_shown_on_the_hosting_node():
     verified(finding("docker1", FAIL), before="reboot:pve1", log=False)
     declared = RACK.model_copy(update={"guests": {}})
     log, _ = verifications.read_verifications(monitoring.VERIFIED, declared)
     assert (log.checks["pve1"].verdict, log.checks["pve2"].verdict) == (FAIL, PASS)
 
 
-def test_a_blocker_of_a_cold_start_is_named_as_such():
+def test_cold_start_blocker_is_shown_as_not_safe_in_a_power_cut():
     verified(finding("pve2", FAIL, harms=("cold-start",)))
     _, banner, tiles = history()
     assert banner.startswith("NO-GO pve2 is not safe in a power cut")
@@ -137,14 +137,14 @@ def test_go_status_shows_the_number_of_open_warnings():
     assert history()[1].endswith("no host was booted. 1 warning is open.")
 
 
-def test_a_failed_power_forecast_outranks_a_go():
+def test_failed_power_forecast_makes_the_status_fail_even_if_verify_passed():
     verified()
     assert RACK.supplies
     save_forecast(DRILLS, "rack", power_sites.forecast(power_sites.DEAD_WINDOW.setup()))
     assert history()[1].startswith("FAIL The site is not ready for a power failure")
 
 
-def test_the_power_forecast_names_each_unread_host_once():
+def test_power_forecast_names_each_unreadable_host_once():
     causes = [Cause(it, f"the key of {it} is unknown", f"trust {it}") for it in ("pve1", "pve2")]
     hosts = {cause.name: unreachable(cause) for cause in causes}
     save_forecast(DRILLS, "rack", calculate(power_sites.HEALTHY.document(), hosts))
@@ -198,7 +198,7 @@ def test_verification_log_recognises_every_twin_check():
 
 
 @pytest.mark.parametrize(("verdict", "state"), [(FAIL, "Not safe"), (UNPROVEN, "Unproven")])
-def test_an_old_drill_does_not_outrank_todays_checks(verdict, state):
+def test_old_passed_drill_does_not_override_a_current_failed_or_unproven_check(verdict, state):
     drilled(30)
     verified(finding("pve1", verdict))
     done, _, tiles = history()
@@ -207,7 +207,7 @@ def test_an_old_drill_does_not_outrank_todays_checks(verdict, state):
     assert done.exit_code == 0
 
 
-def test_checks_do_not_clear_a_failed_drill():
+def test_passing_checks_do_not_clear_a_failed_drill_from_the_status():
     drilled(30, extra=(Judgement(name="services", target="web", verdict=FAIL, reason="down"),))
     verified()
     assert history()[2]["pve1"].startswith("Failed a drill")
@@ -228,7 +228,7 @@ def test_only_a_real_reboot_counts_as_a_drill_of_the_host(drill):
     assert history()[2]["pve1"].endswith("Drill not run")
 
 
-def test_a_cold_start_counts_for_the_hosts_that_went_down():
+def test_cold_start_drill_marks_only_hosts_that_went_down_as_recovered():
     downs = {"icmp pve1": (9.0, 40.0), "icmp pve2": (9.0, 50.0)}
     drilled(1, changes={"fault": "cold-start", "targets": ("rack",)}, downs=downs)
     came_back = [host for host, text in history()[2].items() if text.startswith("Came back")]

@@ -176,7 +176,7 @@ def test_summary_says_whether_a_guest_recovered_within_its_budget(
         (1e6, False, "did not recover"),
     ],
 )
-def test_summary_handles_recovery_times_at_the_boundary_of_the_budget(
+def test_summary_classifies_recovery_times_near_the_limit_as_within_late_or_uncertain(
     tmp_path: Path, back: float, within: bool | None, note: str
 ) -> None:
     story = Story(downs={"icmp maas": (3.0, back)}, guest_budget_s=50.0)
