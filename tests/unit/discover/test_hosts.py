@@ -198,7 +198,7 @@ def discovered(daemons):
         ("systemd-resolved libvirtd", "0035 0043", ()),
     ],
 )
-def test_services_are_found_by_their_unit_and_port(units, ports, expected):
+def test_discover_identifies_services_by_systemd_unit_and_port(units, ports, expected):
     lines = [f"udp {port}" for port in ports.split()]
     lines += [f"{unit}.service loaded active running Text" for unit in units.split()]
     assert parse(discovered("\n".join(lines)), "written").nodes["box"].runs == expected

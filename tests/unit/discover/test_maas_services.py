@@ -43,14 +43,14 @@ def test_maas_device_with_the_mac_of_a_guest_is_not_reported_as_omitted(tmp_path
     assert "left out: printer" in text
 
 
-def test_dns_and_dhcp_of_maas_are_declared(tmp_path: Path) -> None:
+def test_discover_adds_the_maas_dns_and_dhcp_servers_to_the_inventory(tmp_path: Path) -> None:
     inventory = parse(discovered(tmp_path), "written")
     assert (inventory.dns.servers["kvm1"].host, [*inventory.dns.names]) == ("kvm1", [BOX.fqdn])
     assert (inventory.dhcp["kvm1"].host, inventory.dhcp["kvm1"].interface) == ("kvm1", "eno1")
     assert "maas" in inventory.nodes["kvm1"].runs
 
 
-def test_servers_that_cannot_be_probed_are_not_declared(tmp_path: Path) -> None:
+def test_discover_omits_maas_servers_that_cannot_be_probed(tmp_path: Path) -> None:
     text = discovered(tmp_path, interface=None, answer=())
     inventory = parse(text, "written")
     assert (inventory.dns, inventory.dhcp) == (None, {})
