@@ -14,13 +14,13 @@ def timed_drill():
     return measuring(drill(REBOOT), services_pve1=Seen(gone_s=3, lower_s=400, upper_s=400))
 
 
-def test_forecast_of_services_ignores_drills_that_timed_only_probes():
+def test_service_forecast_ignores_drills_without_per_service_recovery_times():
     known = sources(drills=[*[drill(REBOOT)] * 3, timed_drill()])
     services = returns(known, REBOOT)["services/pve1"]
     assert (services.back.likely_s, services.source) == (pytest.approx(400), "1 drill")
 
 
-def test_observed_reboot_adds_the_last_service_to_the_forecast_of_its_host():
+def test_observed_reboot_adds_the_time_of_the_slowest_service_to_the_host_forecast():
     probed = forecast(sources(drills=[drill(REBOOT)]), REBOOT)
     back = {
         it.subject: it.back for it in with_observed_services(probed, nginx_back(47, 47)).returns
