@@ -125,7 +125,7 @@ async def test_power_restore_policy_decides_whether_a_machine_boots_after_the_ou
     assert course.machines_cut_before_halt == (() if stops else ("nas", "pve"))
 
 
-async def test_mains_returns_from_a_second_outage_only_during_the_second_shutdown(bench):
+async def test_simulated_second_outage_restores_mains_only_once_the_host_shuts_down_again(bench):
     again = (mains_fail(after_s=30), mains_return(while_stopping="pve", after_s=3))
     outage = bench.outage((*LONG, *again))
     await bench.shuts_down(outage)
