@@ -20,7 +20,7 @@ REMOVE_CAUSE = f"rm -r {DROP_IN} && systemctl daemon-reload && systemctl is-fail
 
 
 @pytest.mark.usefixtures("pristine_again", "inside")
-def test_a_failed_mount_is_reported_or_restarted() -> None:
+def test_rack_startup_reports_a_failed_mount_and_restarts_it_once_the_cause_is_removed() -> None:
     entry = record.read()
     assert entry is not None
     waiting = (entry.home_directory(), TOPOLOGIES[entry.topology], entry.slowness, print)

@@ -45,7 +45,7 @@ def request_(site: Site, tmp_path: Path) -> Request:
     return request_for(site, tmp_path)
 
 
-def test_a_healthy_rack_passes_every_guard(request_: Request) -> None:
+def test_healthy_rack_passes_every_pre_drill_safety_check(request_: Request) -> None:
     began = time.monotonic()
     given = run_guards(request_)
     took_s = time.monotonic() - began

@@ -188,7 +188,7 @@ def test_fault_is_reverted_when_blackstart_loses_its_network_route_to_the_target
     assert not remains
 
 
-def test_kill_sweep_covers_every_fault_type_at_four_or_more_points() -> None:
+def test_sigkill_tests_cover_every_fault_type_at_four_or_more_points() -> None:
     """A drill that somebody adds and forgets here would never be killed."""
     swept = {name: sum(point == name for point, _ in POINTS) for name in DRILLS}
     assert min(swept.values()) >= 4

@@ -128,7 +128,7 @@ def test_checks_predict_which_guest_changes_address_after_a_maas_restart(site: S
         reservation(f"reserved {K3S2.mac} {K3S2.address}")
 
 
-def test_the_guest_sees_its_own_memory_limit() -> None:
+def test_maas_guest_reads_the_configured_memory_limit_from_its_cgroup() -> None:
     """What an import takes a share of: the limit of the control group that is its root."""
     guest = next(guest for guest in PVE.guests if guest.role == "maas")
     assert on("maas", "cat /sys/fs/cgroup/memory.max") == str(guest.memory_mib << 20)
@@ -179,7 +179,7 @@ def test_image_import_killed_with_maas_is_reported_as_incomplete(maas: Maas) -> 
     assert_imported(maas.observe(), before)
 
 
-def test_maas_status_is_a_table_of_its_services() -> None:
+def test_maas_status_command_prints_a_table_of_services() -> None:
     head, *rows = [line.split() for line in on("maas", "maas status").splitlines()]
     assert head == ["Service", "Startup", "Current", "Since"]
     current = {row[0]: row[2] for row in rows}

@@ -55,7 +55,7 @@ def verify(inventory):
     return done.code, Decided.of(output)
 
 
-def test_discover_needs_no_token(tmp_path, secrets):
+def test_discover_finds_all_proxmox_guests_over_ssh_without_an_api_token(tmp_path, secrets):
     hosts = (f"--host=root@{PVE.machine(name).address}" for name in ("pve1", "pve2"))
     login = (f"--ssh-key={secrets / 'id_ed25519'}", f"--known-hosts={secrets / 'known_hosts'}")
     words = ("discover", *hosts, *login, "-o", "site.yaml")

@@ -141,7 +141,7 @@ def few_guests(pristine_again, inside):
         list(pool.map(partial(on, timeout=BOOT_S), scripts, scripts.values()))
 
 
-def test_power_cut_passes_and_after_a_kill_the_power_returns_by_itself(bench):
+def test_power_cut_drill_passes_and_the_plug_restores_power_if_blackstart_is_killed(bench):
     assert bench.cut(NODE, "--attended") == 0
     assert "the timer of the Shelly plug of pve2" in bench.proof
     bench.assert_nothing_left()

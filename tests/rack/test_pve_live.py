@@ -101,7 +101,7 @@ def guests(api: Api) -> dict[int, str]:
     return {entry["vmid"]: entry["status"] for entry in entries}
 
 
-def test_every_guest_of_the_topology_is_there_and_runs(api: Api) -> None:
+def test_every_guest_of_the_rack_topology_exists_and_is_running(api: Api) -> None:
     eventually(lambda: guests(api) == {g.vmid: "running" for g in PVE.guests}, 30)
 
 

@@ -80,7 +80,7 @@ def address_of(guest: Guest) -> str | None:
     return found[0] if found else None
 
 
-def test_a_client_without_reservation_gets_an_address_of_the_pool() -> None:
+def test_dhcp_client_without_a_reservation_gets_a_pool_address() -> None:
     app1 = by_name("app1")
     conf = "/var/snap/maas/common/maas/dhcpd.conf"
     entry = app1.mac.replace(":", "-")
@@ -106,7 +106,7 @@ def test_web_container_serves_the_files_of_its_volume() -> None:
     assert on("nas1", f"curl -sf --max-time 5 http://{docker1.address}/mark") == mark
 
 
-def test_lost_containers_are_deployed_again_and_stopped_ones_are_not() -> None:
+def test_redeploy_unit_recreates_removed_containers_but_leaves_stopped_ones() -> None:
     on("docker1", "docker stop web-web-1; systemctl restart web-redeploy")
     assert on("docker1", "docker ps --quiet") == ""
     on("docker1", "docker rm web-web-1; systemctl restart web-redeploy")
@@ -131,7 +131,7 @@ def test_k3s_api_responds_at_its_address_and_lists_all_nodes_as_ready() -> None:
 
 
 @pytest.mark.parametrize("name", ["k3s2", "app1"])
-def test_a_killed_guest_starts_again(name: str) -> None:
+def test_killed_guest_boots_again_after_a_start_command(name: str) -> None:
     guest = by_name(name)
     tool = "pct" if guest.kind == "lxc" else "qm"
     on(guest.node, f"{GUEST} stop {guest.vmid}")
@@ -156,7 +156,7 @@ def test_guest_out_of_memory_kills_a_process_inside_it_and_not_the_guest() -> No
     assert booted(k3s2)
 
 
-def test_a_fresh_site_has_backups() -> None:
+def test_new_rack_has_backups_of_every_guest_and_of_the_cluster_configuration() -> None:
     for node in NODES:
         names = on("nas1", f"tar -tf /export/backups/etc-pve/{node.name}/*/etc-pve.tar")
         assert f"etc/pve/nodes/{node.name}/qemu-server/" in names

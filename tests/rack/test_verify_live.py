@@ -21,7 +21,7 @@ WITHOUT_SSH = "give `ssh:` a user and key"
 pytestmark = pytest.mark.timeout(1800)
 
 
-def test_a_healthy_rack_is_go(tmp_path: Path) -> None:
+def test_verify_reports_go_for_a_healthy_rack(tmp_path: Path) -> None:
     output = tmp_path / "decision.json"
     words = ("verify", "--before", "reboot:pve1", "--json", str(output))
     done = typed(*words, within_s=VERIFY_S)
