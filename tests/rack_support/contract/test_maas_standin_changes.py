@@ -61,7 +61,7 @@ def test_rejected_maas_request_leaves_the_state_unchanged(site: StandIn) -> None
     assert (site.on_disk(), site.units.restarted) == (before, [])
 
 
-def test_a_vlan_without_dhcp_has_no_hosts_and_no_range(site: StandIn) -> None:
+def test_dhcpd_config_has_no_hosts_or_ranges_when_dhcp_is_off_for_the_vlan(site: StandIn) -> None:
     with site.maas.store.transaction() as state:
         state["vlans"][0]["dhcp_on"] = False
     site.maas.dhcp.sync_configuration(site.maas.store)

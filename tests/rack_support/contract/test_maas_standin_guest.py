@@ -268,7 +268,7 @@ def test_failed_omapi_host_entry_raises_with_the_reason(
     assert str(caught.value) == f"dhcpd made no host entry: {why}"
 
 
-def test_a_reservation_becomes_dynamic_and_is_reserved_again(
+def test_reservation_command_converts_a_reserved_ip_to_a_dynamic_entry_and_back(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     made: list[tuple[str, str]] = []

@@ -108,7 +108,7 @@ def test_startall_waits_for_quorum(site: SiteNode, monkeypatch: pytest.MonkeyPat
     assert said == ["waiting for quorum ...", "got quorum", "Starting VM 101"]
 
 
-def test_a_leftover_backup_lock_does_not_keep_a_guest_down(
+def test_startall_removes_a_leftover_backup_lock_and_starts_the_guest(
     site: SiteNode, waits: list[float]
 ) -> None:
     _guest(site, 101)

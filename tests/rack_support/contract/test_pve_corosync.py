@@ -124,7 +124,9 @@ async def test_quorum_monitor_reports_each_update_and_no_quorum_when_it_exits(
     assert reported == [parse_quorum(TABLE), parse_quorum(ALONE), NO_QUORUM]
 
 
-async def test_quorum_change_that_one_monitor_misses_is_seen_by_the_next(tmp_path: Path) -> None:
+async def test_missed_quorum_change_is_detected_when_the_monitor_is_restarted(
+    tmp_path: Path,
+) -> None:
     tables = tmp_path / "tables"
     tables.write_text(ALONE)
     reported: list[QuorumState] = []

@@ -28,13 +28,13 @@ def test_emulated_cpu_omits_features_that_qemu_emulates_incorrectly() -> None:
     assert words(kvm=True)[words(kvm=True).index("-cpu") + 1] == "host"
 
 
-def test_an_emulated_processor_outlives_the_loss_of_a_timer_interrupt() -> None:
+def test_tickless_and_high_resolution_timers_are_disabled_only_without_kvm() -> None:
     kernel, other = (words(kvm=kvm)[words(kvm=kvm).index("-append") + 1] for kvm in (False, True))
     assert {"nohz=off", "highres=off"} <= set(kernel.split())
     assert "nohz" not in other
 
 
-def test_an_emulated_machine_finds_its_devices_with_one_processor() -> None:
+def test_machine_without_kvm_boots_with_one_cpu_and_enables_the_others_in_init() -> None:
     kernel, other = (words(kvm=kvm)[words(kvm=kvm).index("-append") + 1] for kvm in (False, True))
     assert "maxcpus=1" in kernel.split()
     assert "maxcpus" not in other

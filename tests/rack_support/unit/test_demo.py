@@ -46,7 +46,9 @@ def test_each_demo_drill_has_a_defect_that_can_be_planted():
         ("mounts-answer", Verdict.FAIL, "media.service has failed", False),
     ],
 )
-def test_defect_is_detected_only_by_a_failure_that_names_it(name, verdict, reason, is_detected):
+def test_planted_defect_counts_as_detected_only_by_a_failure_that_names_it(
+    name, verdict, reason, is_detected
+):
     judgement = Judgement(name=name, target="pve1", verdict=verdict, reason=reason)
     assert DEFECTS["nas-client"].is_detected_by([judgement]) is is_detected
 

@@ -26,14 +26,14 @@ def proven(tmp_path: Path) -> bool:
     return kvm.works(Image(tmp_path), tmp_path / "cache")
 
 
-def test_kvm_is_used_once_a_boot_reached_user_space(virtual: Path, tmp_path: Path) -> None:
+def test_kvm_is_used_if_the_test_boot_reaches_user_space(virtual: Path, tmp_path: Path) -> None:
     program(virtual, "qemu-system-x86_64", "echo '[ 0.5] Run /init as init process'; exec sleep 60")
     begun = time.monotonic()
     assert proven(tmp_path)
     assert time.monotonic() - begun < 50  # it sleeps for 60 s
 
 
-def test_a_kvm_that_hangs_after_the_firmware_is_not_used(
+def test_kvm_is_not_used_if_the_test_boot_hangs_after_the_firmware(
     virtual: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(kvm, "PROOF_LIMIT_S", 0.5)

@@ -67,13 +67,17 @@ def machine(started: list[MadeUpQemu]) -> MachinePower:
     return MachinePower(SMALL.machines[0], Boot(Image(nowhere), Home(nowhere), "hash", kvm=False))
 
 
-async def test_on_twice_is_one_machine(machine: MachinePower, started: list[MadeUpQemu]) -> None:
+async def test_concurrent_power_on_calls_start_only_one_qemu_process(
+    machine: MachinePower, started: list[MadeUpQemu]
+) -> None:
     await asyncio.gather(machine.on(), machine.on())
     assert len(started) == 1
     assert (machine.state, machine.pid) == ("On", 4242)
 
 
-async def test_off_ends_the_process(machine: MachinePower, started: list[MadeUpQemu]) -> None:
+async def test_power_off_ends_the_qemu_process(
+    machine: MachinePower, started: list[MadeUpQemu]
+) -> None:
     await machine.on()
     await machine.off()
     assert not started[0].alive
@@ -91,13 +95,15 @@ async def test_a_machine_that_powered_itself_off_is_off_and_can_be_switched_on(
     assert len(started) == 2
 
 
-async def test_cycle_is_another_process(machine: MachinePower, started: list[MadeUpQemu]) -> None:
+async def test_power_cycle_replaces_the_qemu_process(
+    machine: MachinePower, started: list[MadeUpQemu]
+) -> None:
     await machine.on()
     await machine.cycle()
     assert [qemu.alive for qemu in started] == [False, True]
 
 
-async def test_reset_and_button_keep_the_process(
+async def test_reset_and_power_button_are_sent_to_the_running_qemu_process(
     machine: MachinePower, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
@@ -107,7 +113,7 @@ async def test_reset_and_button_keep_the_process(
     assert machine.state == "On"
 
 
-async def test_a_timed_power_on_happens_by_itself_from_cold(
+async def test_timed_power_off_ends_with_an_automatic_cold_boot(
     machine: MachinePower, started: list[MadeUpQemu]
 ) -> None:
     await machine.on(load=True)
@@ -119,7 +125,7 @@ async def test_a_timed_power_on_happens_by_itself_from_cold(
     assert [qemu.load for qemu in started] == [True, False]
 
 
-async def test_whoever_cuts_the_power_meanwhile_wins_over_the_timer(
+async def test_power_off_cancels_a_scheduled_power_on(
     machine: MachinePower, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()
@@ -129,13 +135,15 @@ async def test_whoever_cuts_the_power_meanwhile_wins_over_the_timer(
     assert machine.state == "Off"
 
 
-async def test_nothing_runs_to_be_reset_when_off(machine: MachinePower) -> None:
+async def test_reset_power_button_and_save_raise_when_the_machine_is_off(
+    machine: MachinePower,
+) -> None:
     for act in (machine.reset, machine.press_power_button, machine.save):
         with pytest.raises(MachineError, match="one is off"):
             await act()
 
 
-async def test_a_machine_whose_emulator_crashes_is_on_again_from_its_disks_three_times(
+async def test_machine_is_cold_booted_after_a_qemu_crash_at_most_three_times(
     machine: MachinePower, started: list[MadeUpQemu]
 ) -> None:
     await machine.on(load=True)
@@ -147,7 +155,7 @@ async def test_a_machine_whose_emulator_crashes_is_on_again_from_its_disks_three
     assert machine.state == "Off"
 
 
-async def test_a_machine_that_ends_by_itself_or_is_cut_stays_off(
+async def test_machine_is_not_restarted_after_a_clean_exit_or_a_power_cut(
     machine: MachinePower, started: list[MadeUpQemu]
 ) -> None:
     await machine.on()

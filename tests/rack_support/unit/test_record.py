@@ -64,7 +64,7 @@ def test_rack_state_file_survives_a_write_and_read_round_trip() -> None:
     assert written.is_controller_running
 
 
-def test_without_its_controller_a_rack_is_not_alive() -> None:
+def test_rack_is_reported_as_not_running_when_the_controller_has_exited() -> None:
     assert not Record("pve", "/clone", "/home", "starting").is_controller_running
     assert not Record(
         "pve", "/clone", "/home", "ready", Process(os.getpid(), 1)

@@ -177,7 +177,7 @@ def test_seeded_dns_zones_are_valid_and_consistent(composed: Path) -> None:
         assert zone.get_soa().serial == zones.SERIAL
 
 
-def test_network_mounts_are_by_address_and_never_hold_up_a_boot(composed: Path) -> None:
+def test_seeded_network_mounts_use_ip_addresses_and_never_block_the_boot(composed: Path) -> None:
     nas = corosync.quorum_device_host(PVE)
     for node in corosync.nodes(PVE):
         lines = (composed / node.name / "root/etc/fstab").read_text("utf-8").splitlines()
@@ -319,7 +319,7 @@ def test_seeded_maas_state_matches_the_dhcpd_configuration(composed: Path) -> No
     }
 
 
-def test_a_lease_outlives_a_reboot_on_a_slow_computer(secrets: Path) -> None:
+def test_dhcp_lease_time_is_scaled_by_the_slowness_factor(secrets: Path) -> None:
     """There DHCP is away for longer, and the survivors must keep their addresses."""
     site = PVE.with_scaled_leases(3.5)
     assert site.lease_s == 4 * PVE.lease_s

@@ -90,7 +90,7 @@ def test_redundant_guests_are_placed_on_different_hosts(composed: Path) -> None:
         assert {it.stem for it in links} == {it.name for it in LIBVIRT.guests_of(host.name)}
 
 
-def test_the_bridge_filters_vlans(composed: Path) -> None:
+def test_libvirt_host_bridge_has_vlan_filtering_enabled(composed: Path) -> None:
     text = (composed / "kvm1/root/etc/network/interfaces").read_text()
     assert re.search(r"^iface br0 inet static$.*bridge_vlan_aware yes$", text, re.M | re.S)
 
