@@ -23,13 +23,13 @@ def drill(directory, *arguments):
     return run(directory, "blackstart", "drill", "--simulated", "--inventory=home.yaml", *arguments)
 
 
-def test_consenting_guest_has_a_reboot_drill(tmp_path):
+def test_reboot_drill_runs_and_passes_for_a_guest_that_opted_in(tmp_path):
     ran = drill(tmp_path, "-k", "guest_reboot")
     results = [(summary["scenario"], summary["verdict"]) for summary in ran.summaries]
     assert results == [("test_guest_reboot[web]", "pass")], ran.said
 
 
-def test_plan_has_no_empty_heading_and_skips_corosync(tmp_path):
+def test_drill_plan_for_a_standalone_node_has_no_empty_heading_and_skips_corosync(tmp_path):
     ran = drill(tmp_path, "--plan", "-k", "guest_reboot or corosync or lease_renewal")
     assert "[None]" not in ran.said
     assert "consents to lease-renewal" in ran.said

@@ -141,7 +141,7 @@ def test_twin_drill_makes_no_forecast_and_writes_no_configuration_backup(tmp_pat
 
 
 @pytest.mark.parametrize("guard", guard_names())
-def test_twin_drill_is_refused_only_by_the_guards_that_are_kept_for_twins(
+def test_only_safety_checks_that_apply_to_twins_can_refuse_a_twin_drill(
     guard: str, tmp_path: Path
 ) -> None:
     request = REFUSED[guard](tmp_path)
