@@ -8,7 +8,7 @@ from blackstart.probes.icmp import TICK_S, Bounds
 from tests.unit.probes.watching import VirtualLoop, VirtualTime
 
 
-def test_each_wait_ends_at_its_bound_and_an_answered_one_never() -> None:
+def test_each_request_times_out_at_its_own_deadline_unless_answered() -> None:
     clock, wanted = VirtualTime(), [0.5, 2.0, 0.501, 0.5, 0.0, 1.0]
     late: dict[int, float] = {}
 

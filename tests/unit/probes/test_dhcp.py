@@ -38,24 +38,24 @@ async def asked(*servers: str) -> Answer:
     return found
 
 
-async def test_its_server_offers() -> None:
+async def test_dhcp_probe_succeeds_on_an_offer_from_the_expected_server() -> None:
     assert await asked("192.0.2.53") == Answer(True)
 
 
-async def test_its_server_offers_after_another() -> None:
+async def test_dhcp_probe_succeeds_when_the_expected_server_offers_after_another_server() -> None:
     assert await asked("192.0.2.9", "192.0.2.53") == Answer(True)
 
 
-async def test_nobody_offers() -> None:
+async def test_dhcp_probe_fails_when_no_offer_arrives() -> None:
     assert await asked() == Answer(False, "no DHCP offer within 0.2 s")
 
 
-async def test_another_server_is_not_its_own() -> None:
+async def test_dhcp_probe_fails_when_only_another_server_offers() -> None:
     found = await asked("192.0.2.9")
     assert found == Answer(False, "no DHCP offer within 0.2 s; offers came only from 192.0.2.9")
 
 
-async def test_an_interface_that_is_gone_is_this_machines_trouble() -> None:
+async def test_missing_local_interface_raises_probe_broken() -> None:
     with pytest.raises(
         ProbeBroken, match=r"cannot send DHCP requests on no-such-card: .*No such device"
     ):
@@ -63,7 +63,9 @@ async def test_an_interface_that_is_gone_is_this_machines_trouble() -> None:
     await probe(Wire("no-such-card")).close()
 
 
-def test_a_server_has_the_time_to_ping_the_address_first(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dhcp_probe_timeout_is_at_least_the_time_a_server_needs_to_offer(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(dhcp, "OFFER_S", 8.0)
     assert probe(Wire("lo")).timeout_s == 8.0
     assert DhcpProbe("dhcp maas", "dhcp/maas", Wire("lo"), SERVER, 9.0).timeout_s == 9.0
@@ -76,7 +78,7 @@ print(RACK_DISCOVERS_HZ * OFFER_S / AGAIN_S)
 """
 
 
-def test_a_silent_server_on_a_slow_computer_gets_fewer_requests_and_not_more() -> None:
+def test_dhcp_request_rate_is_divided_by_the_slowness_factor() -> None:
     def rate(slowness):
         environment = {**os.environ, "BLACKSTART_SLOWNESS": slowness}
         return float(

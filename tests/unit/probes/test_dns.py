@@ -21,14 +21,14 @@ def probe(port: int, timeout_s: float = 30.0) -> DnsProbe:
     return DnsProbe("dns maas", "dns/maas", LOOPBACK, names, timeout_s, port)
 
 
-async def test_every_declared_name_is_asked_in_turn() -> None:
+async def test_dns_probe_queries_the_declared_names_in_rotation() -> None:
     async with DnsServer(ZONE) as server:
         asking = probe(server.port)
         assert [(await asking.probe_once()).ok for _ in range(4)] == [True] * 4
         assert [name for _, name in server.asked] == [*ZONE, *ZONE]
 
 
-async def test_another_address_a_missing_name_and_a_refusing_server_are_down() -> None:
+async def test_dns_probe_fails_on_a_wrong_address_a_missing_name_or_servfail() -> None:
     async with DnsServer({"app1.rack.test": ["10.77.0.81"]}) as server:
         asking = probe(server.port)
         assert (
@@ -40,7 +40,7 @@ async def test_another_address_a_missing_name_and_a_refusing_server_are_down() -
 
 
 @pytest.mark.parametrize("complete", [True, False])
-async def test_a_server_that_forwards_is_asked_for_what_is_in_no_cache(
+async def test_dns_probe_uses_uncached_names_to_detect_a_forwarder_with_a_dead_upstream(
     monkeypatch: pytest.MonkeyPatch, complete: bool
 ) -> None:
     monkeypatch.setattr("blackstart.probes.dns.UNCACHED_EVERY_S", 0.0)
@@ -58,14 +58,14 @@ async def test_a_server_that_forwards_is_asked_for_what_is_in_no_cache(
             assert late.detail.startswith(f"{FROM_CACHE}: SERVFAIL to blackstart-")
 
 
-async def test_a_server_with_a_zone_of_its_own_is_asked_for_nothing_else() -> None:
+async def test_authoritative_dns_server_is_queried_only_for_the_declared_names() -> None:
     async with DnsServer(ZONE) as server:
         asking = probe(server.port)
         assert [(await asking.probe_once()).detail for _ in range(4)] == [""] * 4
         assert {name for _, name in server.asked} == {*ZONE}
 
 
-async def test_server_that_is_gone_is_down_within_the_bound() -> None:
+async def test_dns_probe_fails_when_the_server_is_stopped() -> None:
     async with DnsServer(ZONE) as server:
         asking = probe(server.port, timeout_s=0.2)
     answer = await asking.probe_once()
@@ -73,7 +73,7 @@ async def test_server_that_is_gone_is_down_within_the_bound() -> None:
     assert answer.detail.startswith("app1.rack.test:")
 
 
-async def test_at_most_five_queries_a_second_whatever_the_rate() -> None:
+async def test_dns_probe_sends_at_most_five_queries_per_second() -> None:
     async with DnsServer(ZONE) as server:
         runner = ProbeRunner([probe(server.port)], SystemClock(), rate_hz=20.0)
         runner.start()
@@ -84,6 +84,6 @@ async def test_at_most_five_queries_a_second_whatever_the_rate() -> None:
     assert times[10] - times[0] >= 1.7
 
 
-def test_probe_without_names_is_refused() -> None:
+def test_dns_probe_without_names_raises_value_error() -> None:
     with pytest.raises(ValueError, match="no names"):
         DnsProbe("dns maas", "dns/maas", LOOPBACK, {}, 1.0)

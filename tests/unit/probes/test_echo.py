@@ -16,7 +16,7 @@ IPV6 = bytes(40)
 
 
 @pytest.mark.parametrize("ident", [0, 1, IDENT, 0xFFFF])
-def test_requests_are_those_of_icmplib(ident: int) -> None:
+def test_encoded_echo_requests_match_those_of_icmplib(ident: int) -> None:
     theirs, ours = ICMPv4Socket.__new__(ICMPv4Socket), Echo(4, ident, headed=True)
     theirs._sock = None
     for sequence in (*range(0, 0x10000, 251), 0xFFFF):
@@ -24,7 +24,7 @@ def test_requests_are_those_of_icmplib(ident: int) -> None:
 
 
 @pytest.mark.parametrize("header", [IP, IP_WITH_OPTIONS])
-def test_reply_and_failures_are_heard_behind_any_header(header: bytes) -> None:
+def test_echo_replies_and_icmp_errors_are_decoded_with_any_ip_header_length(header: bytes) -> None:
     echo = Echo(4, IDENT, headed=True)
     reply = pack("!BBHHH", 0, 0, 0, IDENT, 7) + PAYLOAD
     assert echo.decode_packet(header + reply) == Heard(0, 0, IDENT, 7)
@@ -32,7 +32,7 @@ def test_reply_and_failures_are_heard_behind_any_header(header: bytes) -> None:
     assert echo.decode_packet(header + unreachable) == Heard(3, 1, IDENT, 9)
 
 
-def test_ipv6_has_no_header_before_the_message() -> None:
+def test_icmpv6_messages_are_decoded_without_an_ip_header() -> None:
     echo = Echo(6, IDENT, headed=False)
     assert echo.decode_packet(pack("!BBHHH", 129, 0, 0, IDENT, 7) + PAYLOAD) == Heard(
         129, 0, IDENT, 7
@@ -41,7 +41,7 @@ def test_ipv6_has_no_header_before_the_message() -> None:
     assert echo.decode_packet(no_route) == Heard(1, 0, IDENT, 9)
 
 
-def test_redirect_is_no_failure() -> None:
+def test_icmp_redirect_is_ignored() -> None:
     """A gateway that knows a shorter way delivers the request all the same."""
     echo = Echo(4, IDENT, headed=True)
     assert (
@@ -49,7 +49,7 @@ def test_redirect_is_no_failure() -> None:
     )
 
 
-def test_what_is_about_no_echo_says_nothing() -> None:
+def test_unrelated_or_truncated_icmp_packets_are_ignored() -> None:
     echo = Echo(4, IDENT, headed=True)
     assert echo.decode_packet(IP + echo.encode_request(9)) is None
     assert echo.decode_packet(IP + pack("!BBHHH", 3, 3, 0, 0, 0) + IP + bytes(8)) is None

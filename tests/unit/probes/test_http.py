@@ -23,7 +23,7 @@ def probe(
     )
 
 
-async def test_expected_status_is_up_another_and_none_are_down() -> None:
+async def test_http_probe_succeeds_only_on_the_expected_status() -> None:
     async with HttpServer() as server:
         asking = probe(server.url)
         assert (await asking.probe_once()).ok
@@ -33,7 +33,7 @@ async def test_expected_status_is_up_another_and_none_are_down() -> None:
     await asking.close()
 
 
-async def test_redirect_is_an_answer_and_is_not_followed() -> None:
+async def test_http_probe_does_not_follow_redirects() -> None:
     async with HttpServer(status=302) as server:
         asking, content = probe(server.url), probe(server.url, expect_status=302)
         assert (await asking.probe_once()).detail == "status 302 instead of 200"
@@ -43,7 +43,9 @@ async def test_redirect_is_an_answer_and_is_not_followed() -> None:
     await content.close()
 
 
-async def test_certificate_of_another_ca_is_down_and_no_broken_probe(tmp_path: Path) -> None:
+async def test_http_probe_reports_down_for_a_certificate_from_an_untrusted_ca(
+    tmp_path: Path,
+) -> None:
     ours, context = certificate(tmp_path, "ours")
     other, _ = certificate(tmp_path, "other")
     async with HttpServer(tls=context) as server:
@@ -56,7 +58,7 @@ async def test_certificate_of_another_ca_is_down_and_no_broken_probe(tmp_path: P
     await wary.close()
 
 
-async def test_slow_answer_is_down_at_the_bound() -> None:
+async def test_http_probe_fails_at_the_timeout_when_the_response_is_slow() -> None:
     async with HttpServer() as server:
         server.delay_s = 20.0
         asking = probe(server.url, timeout_s=1.0)
@@ -66,7 +68,7 @@ async def test_slow_answer_is_down_at_the_bound() -> None:
         await asking.close()
 
 
-def test_file_that_is_no_ca_is_refused(tmp_path: Path) -> None:
+def test_invalid_ca_file_raises_a_usage_error(tmp_path: Path) -> None:
     wrong = tmp_path / "ca.pem"
     wrong.write_text("no certificate")
     with pytest.raises(UsageError, match="PEM"):
@@ -74,7 +76,9 @@ def test_file_that_is_no_ca_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("tunnelled", [False, True])
-async def test_request_is_the_same_through_a_tunnel(tmp_path: Path, tunnelled: bool) -> None:
+async def test_http_probe_sends_the_same_request_directly_and_through_a_tunnel(
+    tmp_path: Path, tunnelled: bool
+) -> None:
     ca, context = certificate(tmp_path, "ours")
     async with HttpServer(tls=context) as server:
         trusting, wary = probe(f"{server.url.rstrip('/')}/café?a=b c", ca=ca), probe(server.url)

@@ -78,7 +78,7 @@ def silence() -> dict[str, Any]:
     return found
 
 
-def test_outage_lies_between_its_bounds(silence: dict[str, Any]) -> None:
+def test_measured_outage_range_contains_the_real_outage_duration(silence: dict[str, Any]) -> None:
     for seen, gap in zip(silence["outages"], silence["gaps"], strict=True):
         (outage,) = seen
         assert outage["lower_s"] <= silence["down_at_most_s"]
@@ -86,13 +86,15 @@ def test_outage_lies_between_its_bounds(silence: dict[str, Any]) -> None:
         assert outage["upper_s"] - outage["lower_s"] < 0.2 + 3 * gap
 
 
-def test_no_route_is_this_machines_trouble_and_no_outage(silence: dict[str, Any]) -> None:
+def test_missing_local_route_is_a_probe_error_rather_than_an_outage(
+    silence: dict[str, Any],
+) -> None:
     assert "this machine cannot send the probe" in silence["broken"]
     assert "unreachable" in silence["broken"]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may drop a privilege it has")
-def test_no_permission_is_a_broken_probe_with_its_remedy() -> None:
+def test_missing_icmp_permission_raises_probe_broken_with_a_fix() -> None:
     asking = (
         "import asyncio; from blackstart.probes.icmp import *;"
         "asyncio.run(IcmpProbe('icmp a','guest/a','127.0.0.1',1.0,EchoSocket()).probe_once())"
@@ -101,7 +103,7 @@ def test_no_permission_is_a_broken_probe_with_its_remedy() -> None:
     assert "ProbeBroken: no permission to send ICMP; run as root" in done.stderr
 
 
-async def test_loopback_answers() -> None:
+async def test_ping_to_loopback_succeeds() -> None:
     sockets = EchoSocket()
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, sockets)
     try:
@@ -123,7 +125,7 @@ def sends_by(monkeypatch: pytest.MonkeyPatch, kind: type[socket.socket]) -> None
     monkeypatch.setattr(icmp, "_open_icmp_socket", opened)
 
 
-async def test_silence_is_told_after_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_ping_without_a_reply_fails_at_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     class Lost(socket.socket):
         def sendto(self, *_: object) -> int:
             return 1
@@ -134,7 +136,9 @@ async def test_silence_is_told_after_its_time(monkeypatch: pytest.MonkeyPatch) -
     await asking.close()
 
 
-async def test_full_send_buffer_is_no_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_full_send_buffer_skips_the_ping_instead_of_reporting_an_outage(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Dead hosts fill it: their packets wait for an answer to ARP."""
 
     class Full(socket.socket):

@@ -22,7 +22,7 @@ from tests.unit.model.maas_site import rack
         ([], "MAAS no longer lists dhcpd on maas"),
     ],
 )
-def test_probe_fails_until_the_service_runs_again(later: object, detail: str) -> None:
+def test_maas_probe_fails_until_the_service_runs_again(later: object, detail: str) -> None:
     read = Mock(side_effect=[[rack("running")], later, [rack("running")]])
     request = MaasRequest(read, lambda _: False)
     assert [request() for _ in range(3)] == [Answer(True), Answer(False, detail), Answer(True)]
@@ -31,6 +31,8 @@ def test_probe_fails_until_the_service_runs_again(later: object, detail: str) ->
 @pytest.mark.parametrize(
     ("first", "tolerated"), [("off", ""), ("running", "maas/racks/maas/dhcpd")]
 )
-def test_service_that_was_off_or_is_tolerated_may_be_dead(first: str, tolerated: str) -> None:
+def test_maas_probe_ignores_a_dead_service_that_was_off_before_or_is_allowlisted(
+    first: str, tolerated: str
+) -> None:
     request = MaasRequest(Mock(side_effect=[[rack(first)], [rack("dead")]]), tolerated.__eq__)
     assert [request().ok, request().ok] == [True, True]

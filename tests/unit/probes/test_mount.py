@@ -34,14 +34,14 @@ def answering(answer: Callable[[str], CommandResult]) -> MountProbe:
     return probe(ScriptedRunner({"pve1": answer}))
 
 
-async def test_a_mount_that_answers_is_up(tmp_path: Path) -> None:
+async def test_mount_probe_succeeds_when_stat_reports_nfs(tmp_path: Path) -> None:
     tool(tmp_path, "stat", 'test "$5" = /mnt/vms && echo nfs')
     asking = probe(LocalRunner(tmp_path))
     assert await asking.probe_once() == Answer(True)
     await asking.close()
 
 
-async def test_a_mount_in_its_servers_grace_period_is_down(tmp_path: Path) -> None:
+async def test_mount_probe_fails_during_the_grace_period_of_the_nfs_server(tmp_path: Path) -> None:
     """``stat`` answers, and whoever opens a file waits."""
     tool(tmp_path, "stat", "echo nfs")
     mounted = tmp_path / "mounted"
@@ -58,7 +58,7 @@ async def test_a_mount_in_its_servers_grace_period_is_down(tmp_path: Path) -> No
     assert seen.state is MountState.HANGS
 
 
-async def test_a_mount_that_hangs_is_down_and_its_process_is_killed(tmp_path: Path) -> None:
+async def test_mount_probe_fails_and_kills_stat_when_the_mount_hangs(tmp_path: Path) -> None:
     # A client waits for a dead server deaf to everything but SIGKILL, as does this `stat`.
     pid = tmp_path / "pid"
     tool(tmp_path, "stat", f"trap '' TERM INT HUP; echo $$ >{pid}; while :; do sleep 0.1; done")
@@ -87,7 +87,9 @@ def gone(pid: int) -> bool:
         ("", "/mnt/vms is on an unknown file system"),
     ],
 )
-async def test_what_does_not_serve_is_down(tmp_path: Path, script: str, said: str) -> None:
+async def test_mount_probe_fails_on_a_stat_error_or_a_wrong_file_system_type(
+    tmp_path: Path, script: str, said: str
+) -> None:
     tool(tmp_path, "stat", script)
     asking = probe(LocalRunner(tmp_path))
     assert await asking.probe_once() == Answer(False, said)
@@ -95,7 +97,7 @@ async def test_what_does_not_serve_is_down(tmp_path: Path, script: str, said: st
 
 
 @pytest.mark.parametrize("error", [Unreachable("no route"), TimedOut("no answer in time")])
-async def test_a_host_that_is_away_takes_its_mounts_with_it(error: DriverError) -> None:
+async def test_mount_probe_fails_when_the_host_is_unreachable(error: DriverError) -> None:
     def away(_: str) -> CommandResult:
         raise error
 
@@ -104,14 +106,14 @@ async def test_a_host_that_is_away_takes_its_mounts_with_it(error: DriverError) 
     await asking.close()
 
 
-async def test_a_host_that_cannot_ask_breaks_the_probe_and_is_no_outage() -> None:
+async def test_missing_timeout_command_on_the_host_raises_probe_broken() -> None:
     asking = answering(lambda _: CommandResult(127, "", "sh: exec: timeout: not found"))
     with pytest.raises(ProbeBroken, match="timeout: not found"):
         await asking.probe_once()
     await asking.close()
 
 
-async def test_a_connection_that_takes_no_more_breaks_the_probe() -> None:
+async def test_refused_ssh_session_raises_probe_broken() -> None:
     def full(_: str) -> CommandResult:
         raise DriverError("sshd refuses another session")
 
@@ -121,7 +123,7 @@ async def test_a_connection_that_takes_no_more_breaks_the_probe() -> None:
     await asking.close()
 
 
-async def test_one_question_is_open_at_a_time_and_what_waits_too_long_is_down(
+async def test_mount_probe_runs_one_command_at_a_time_and_times_out_queued_requests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "ROUND_TRIP_S", 0.2)
@@ -144,7 +146,7 @@ async def test_one_question_is_open_at_a_time_and_what_waits_too_long_is_down(
     assert most == 1
 
 
-async def test_a_login_may_take_longer_than_an_answer() -> None:
+async def test_mount_probe_allows_extra_time_for_the_ssh_login() -> None:
     """A host that boots is slow to let anybody in; who gives up starts all over again."""
     bounds: list[float] = []
 

@@ -78,7 +78,7 @@ def ca(tmp_path: Path) -> Path:
     return certificate(tmp_path, "ca")[0]
 
 
-def test_every_declared_thing_is_probed_and_what_is_off_is_not(ca: Path) -> None:
+def test_probes_are_created_for_all_inventory_entries_except_those_declared_off(ca: Path) -> None:
     asked: list[str] = []
 
     def resolve_path(reference: str) -> Path:
@@ -103,7 +103,7 @@ def test_every_declared_thing_is_probed_and_what_is_off_is_not(ca: Path) -> None
     assert all(probe.timeout_s == 2.0 for probe in probes if probe.kind not in {"mount", "dhcp"})
 
 
-def test_entries_of_one_server_share_its_limit_and_all_icmp_one_socket(ca: Path) -> None:
+def test_probes_of_one_server_share_a_rate_limit_and_icmp_probes_share_a_socket(ca: Path) -> None:
     probes = probes_for(inventory(), lambda _: ca, NOT_READ)
     rates = [probe.max_rate_hz for probe in probes if isinstance(probe, DnsProbe)]
     assert rates == [2.5, 2.5]
@@ -112,7 +112,7 @@ def test_entries_of_one_server_share_its_limit_and_all_icmp_one_socket(ca: Path)
     assert len({id(probe.sockets) for probe in probes if isinstance(probe, IcmpProbe)}) == 1
 
 
-def test_http_service_without_a_ca_uses_the_machines_own_trust() -> None:
+def test_https_probe_without_a_configured_ca_still_verifies_certificates() -> None:
     plain = {"web": {"http": "https://example.test/"}}
     (probe,) = (
         probe
@@ -126,13 +126,15 @@ def test_http_service_without_a_ca_uses_the_machines_own_trust() -> None:
     ("changes", "port"),
     [({}, 22), ({"ssh": {"port": 2200}}, 2200)],
 )
-def test_service_on_a_secure_shells_port_is_refused(changes: dict[str, Any], port: int) -> None:
+def test_tcp_service_on_an_ssh_port_raises_a_usage_error(
+    changes: dict[str, Any], port: int
+) -> None:
     services = {"shell": {"tcp": f"10.0.0.71:{port}"}}
     with pytest.raises(UsageError, match=r"tcp shell: .*ssh port"):
         probes_for(inventory(services=services, **changes), Path, NOT_READ)
 
 
-def test_subjects_form_a_tree_and_carry_their_budgets(ca: Path) -> None:
+def test_each_probe_target_has_a_parent_and_a_recovery_time_limit(ca: Path) -> None:
     found = {item.name: item for item in subjects_of(inventory())}
     assert set(found) == {
         *(probe.subject for probe in probes_for(inventory(), lambda _: ca, NOT_READ)),
@@ -145,7 +147,7 @@ def test_subjects_form_a_tree_and_carry_their_budgets(ca: Path) -> None:
     assert (found["mount/media"].under, found["mount/media"].budget_s) == ("guest/maas", 90.0)
 
 
-def test_mounts_of_one_host_share_its_rate() -> None:
+def test_mount_probes_of_one_host_share_a_rate_limit() -> None:
     """Ten dead mounts must not start ten times the processes, nor fill the connection."""
     mount = {"host": "pve1", "server": "nas", "export": "/vms"}
     mounts = {f"m{number}": {**mount, "path": f"/mnt/{number}"} for number in range(4)}
@@ -158,7 +160,7 @@ def test_mounts_of_one_host_share_its_rate() -> None:
     assert [probe.max_rate_hz for probe in probes] == [0.25, 0.25, 0.25, 0.25, 1.0]
 
 
-def test_emulated_hosts_are_asked_for_their_mounts_less_often(ca: Path) -> None:
+def test_mounts_of_emulated_hosts_are_probed_less_often(ca: Path) -> None:
     probes = probes_for(inventory(rack="pve"), lambda _: ca, NOT_READ)
     assert [probe.max_rate_hz for probe in probes if isinstance(probe, MountProbe)] == [0.2, 0.2]
 

@@ -77,7 +77,7 @@ async def slow() -> Answer:
     return Answer(False, "slow")
 
 
-async def test_outage_of_a_real_server_lies_between_its_bounds() -> None:
+async def test_measured_outage_range_contains_the_real_downtime_of_a_tcp_server() -> None:
     server = TcpServer()
     await server.start()
     probe = TcpProbe("tcp web", "service/web", LOOPBACK, server.port, 0.5)
@@ -107,7 +107,7 @@ async def test_outage_of_a_real_server_lies_between_its_bounds() -> None:
     assert series.broken is None
 
 
-def test_slow_probe_delays_neither_itself_nor_another() -> None:
+def test_slow_probe_causes_no_sampling_gaps_in_any_probe() -> None:
     seen = watch([Scripted("quick", good), Scripted("slow", slow)], for_s=2.0)
     for series in seen.values():
         assert coverage(series, series.samples[0].at, series.samples[0].at + 1.9) > 0.8
@@ -115,7 +115,7 @@ def test_slow_probe_delays_neither_itself_nor_another() -> None:
     assert all(sample.latency_s > 0.89 for sample in seen["slow"].samples)
 
 
-def test_late_question_does_not_shift_the_ones_after_it() -> None:
+def test_late_probe_request_does_not_shift_the_schedule_of_later_requests() -> None:
     turns, clock = count(), VirtualTime()
 
     async def busy_every_other_time() -> Answer:
@@ -133,7 +133,7 @@ def test_late_question_does_not_shift_the_ones_after_it() -> None:
     assert len(late) >= 15
 
 
-def test_slow_probe_is_asked_a_second_time_within_the_steady_state() -> None:
+def test_low_rate_probe_takes_the_second_sample_early() -> None:
     probes = [Scripted("mount", good, max_rate_hz=0.1), Scripted("dhcp", good, max_rate_hz=0.5)]
     seen = watch(probes, for_s=24.0, clock=VirtualTime())
     mount, dhcp = (
@@ -143,7 +143,7 @@ def test_slow_probe_is_asked_a_second_time_within_the_steady_state() -> None:
     assert (mount, {*dhcp}, seen["mount"].skipped) == ([3, 10, 10], {2}, 0)
 
 
-def test_samples_are_in_the_order_of_asking_whatever_order_answers_come_in() -> None:
+def test_samples_are_ordered_by_request_time_rather_than_response_time() -> None:
     waits = iter([0.5, 0.0] * 100)
 
     async def uneven() -> Answer:
@@ -154,7 +154,7 @@ def test_samples_are_in_the_order_of_asking_whatever_order_answers_come_in() -> 
     assert all(one.at < other.at for one, other in pairwise(series.samples))
 
 
-def test_open_questions_are_bounded_skipped_and_counted() -> None:
+def test_requests_beyond_the_concurrency_limit_are_skipped_and_counted() -> None:
     probe = Scripted("stuck", slow, timeout_s=0.2)
     (series,) = watch([probe], for_s=1.5, rate_hz=20.0).values()
     # Five fit into the timeout at 20 Hz; each stays open for 0.9 s.
@@ -163,7 +163,7 @@ def test_open_questions_are_bounded_skipped_and_counted() -> None:
     assert probe.closed
 
 
-def test_a_machine_that_stood_still_breaks_no_probe() -> None:
+def test_pause_of_the_local_machine_does_not_mark_a_probe_as_broken() -> None:
     """All bounds run out at once then; the questions are withdrawn, and leave a gap."""
     asked, clock = 0, VirtualTime()
 
@@ -185,7 +185,7 @@ def test_a_machine_that_stood_still_breaks_no_probe() -> None:
 
 
 @both
-def test_a_no_that_a_pause_of_this_machine_made_is_withdrawn(kind: type[Scripted]) -> None:
+def test_timeout_caused_by_a_pause_of_the_local_machine_is_discarded(kind: type[Scripted]) -> None:
     """The answer was there all the while; the timeout ended before it could be read."""
     asked, clock = 0, VirtualTime()
 
@@ -208,7 +208,7 @@ def test_a_no_that_a_pause_of_this_machine_made_is_withdrawn(kind: type[Scripted
     assert all(sample.ok for sample in series.samples)
 
 
-def test_question_beyond_its_own_bound_is_a_broken_probe() -> None:
+def test_probe_that_overruns_its_own_timeout_is_marked_as_broken() -> None:
     async def endless() -> Answer:
         await asyncio.sleep(60)
         return Answer(False)
@@ -223,7 +223,7 @@ def test_question_beyond_its_own_bound_is_a_broken_probe() -> None:
     ("error", "shown"),
     [(ProbeBroken("no route"), "no route"), (KeyError("oops"), "KeyError: 'oops'")],
 )
-def test_probe_that_raises_is_broken_not_down_and_not_asked_again(
+def test_probe_that_raises_is_marked_as_broken_and_is_not_run_again(
     error: Exception, shown: str, kind: type[Scripted]
 ) -> None:
     async def raising() -> Answer:
@@ -241,7 +241,7 @@ def test_probe_that_raises_is_broken_not_down_and_not_asked_again(
     assert len(seen["quick"].samples) >= 8
 
 
-def test_machine_that_stood_still_leaves_a_gap_and_no_burst() -> None:
+def test_pause_of_the_local_machine_leaves_a_sampling_gap_without_a_catch_up_burst() -> None:
     asked, clock = iter(range(1000)), VirtualTime()
 
     async def stalls_once() -> Answer:
@@ -261,7 +261,9 @@ def test_machine_that_stood_still_leaves_a_gap_and_no_burst() -> None:
 
 
 @both
-def test_question_that_could_not_be_sent_is_skipped_and_no_outage(kind: type[Scripted]) -> None:
+def test_request_that_could_not_be_sent_is_skipped_and_not_counted_as_an_outage(
+    kind: type[Scripted],
+) -> None:
     turns = count()
 
     async def full_every_third_time() -> Answer:
@@ -277,7 +279,7 @@ def test_question_that_could_not_be_sent_is_skipped_and_no_outage(kind: type[Scr
 
 
 @both
-def test_many_targets_are_asked_on_time_and_evenly(kind: type[Scripted]) -> None:
+def test_three_hundred_targets_are_probed_at_even_intervals(kind: type[Scripted]) -> None:
     """One loop asks all; none of them is forgotten, or asked twice in a period."""
     seen = watch([kind(f"probe {number}", good) for number in range(300)], for_s=2.0)
     for series in seen.values():
@@ -289,7 +291,7 @@ def test_many_targets_are_asked_on_time_and_evenly(kind: type[Scripted]) -> None
     assert firsts[-1] - firsts[0] == pytest.approx(0.05, abs=0.002)
 
 
-def test_broken_probe_never_holds_and_a_subject_needs_all_its_probes() -> None:
+def test_target_does_not_count_as_up_while_one_of_its_probes_fails() -> None:
     async def failing() -> Answer:
         return Answer(False, "down")
 
@@ -304,7 +306,7 @@ def test_broken_probe_never_holds_and_a_subject_needs_all_its_probes() -> None:
     runner.stop()
 
 
-def test_what_could_not_be_asked_was_not_seen_down() -> None:
+def test_target_with_a_broken_probe_counts_as_neither_up_nor_down() -> None:
     async def broken() -> Answer:
         raise ProbeBroken("no permission")
 
@@ -326,17 +328,17 @@ def _on_subject(probe: Scripted, subject: str) -> Scripted:
     return Elsewhere(probe.name, probe.behave)
 
 
-def test_what_is_not_probed_is_an_error_and_not_well() -> None:
+def test_querying_an_unprobed_target_raises_key_error() -> None:
     with pytest.raises(KeyError):
         ProbeRunner([], CLOCK, 1.0).held("guest/unknown")
 
 
-def test_two_probes_of_one_name_are_refused() -> None:
+def test_duplicate_probe_names_raise_a_usage_error() -> None:
     with pytest.raises(UsageError, match="same name"):
         ProbeRunner([Scripted("a", good), Scripted("a", good)], CLOCK, 1.0)
 
 
-def test_what_was_there_before_is_no_work_for_the_collector_meanwhile() -> None:
+def test_runner_freezes_existing_objects_for_the_garbage_collector_until_stopped() -> None:
     before, made = gc.get_freeze_count(), [[] for _ in range(2000)]
     runner = ProbeRunner([Scripted("quick", good)], CLOCK, 20.0)
     runner.start()
@@ -345,7 +347,7 @@ def test_what_was_there_before_is_no_work_for_the_collector_meanwhile() -> None:
     assert gc.get_freeze_count() <= before
 
 
-def test_stop_gives_the_same_again() -> None:
+def test_stopping_the_runner_twice_returns_the_same_samples() -> None:
     runner = ProbeRunner([Scripted("quick", good)], CLOCK, 20.0)
     runner.start()
     CLOCK.sleep(0.2)

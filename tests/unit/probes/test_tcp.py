@@ -18,7 +18,7 @@ def probe(port: int, ssh_ports: frozenset[int] = frozenset()) -> TcpProbe:
     return TcpProbe("tcp web", "service/web", LOOPBACK, port, 30.0, ssh_ports)
 
 
-async def test_listening_port_is_up_and_a_closed_one_down() -> None:
+async def test_tcp_probe_succeeds_on_a_listening_port_and_fails_on_a_closed_port() -> None:
     async with TcpServer() as server:
         asking = probe(server.port)
         assert (await asking.probe_once()).ok
@@ -26,12 +26,12 @@ async def test_listening_port_is_up_and_a_closed_one_down() -> None:
 
 
 @pytest.mark.parametrize(("port", "declared"), [(22, frozenset()), (2222, frozenset({2222}))])
-def test_port_of_a_secure_shell_is_refused(port: int, declared: frozenset[int]) -> None:
+def test_tcp_probe_of_an_ssh_port_raises_a_usage_error(port: int, declared: frozenset[int]) -> None:
     with pytest.raises(UsageError, match="ssh port"):
         probe(port, declared)
 
 
-async def test_secure_shell_behind_another_port_is_met_once_and_never_again() -> None:
+async def test_tcp_probe_stops_connecting_after_it_receives_an_ssh_banner() -> None:
     async with TcpServer(greeting=b"SSH-2.0-OpenSSH_10.0\r\n") as server:
         asking = probe(server.port)
         for _ in range(5):
@@ -40,14 +40,14 @@ async def test_secure_shell_behind_another_port_is_met_once_and_never_again() ->
         assert server.connections == 1
 
 
-async def test_refusal_by_this_machines_own_kernel_is_no_outage() -> None:
+async def test_local_send_error_raises_probe_broken_instead_of_reporting_an_outage() -> None:
     # connect(2): EACCES for a broadcast address; nothing leaves the machine.
     asking = TcpProbe("tcp web", "service/web", "255.255.255.255", 80, 30.0)
     with pytest.raises(ProbeBroken, match="this machine cannot send the probe"):
         await asking.probe_once()
 
 
-async def test_service_that_stops_after_it_accepted_was_up() -> None:
+async def test_tcp_probe_succeeds_if_the_connection_is_reset_after_being_accepted() -> None:
     """The first question looks for a greeting, and the service may end meanwhile."""
 
     async def reset(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

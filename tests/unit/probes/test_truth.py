@@ -82,7 +82,9 @@ async def _greet(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     writer.close()
 
 
-def test_the_truth_is_inside_every_reported_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_reported_outage_range_contains_the_real_downtime(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """And the report is as narrow as two sampling periods."""
     loop, chosen = VirtualLoop(), random.Random(1)
     truth: list[tuple[float, float]] = []

@@ -46,7 +46,7 @@ def model(monkeypatch):
     return host
 
 
-def test_race_is_no_go_until_it_is_fixed(home, model):
+def test_verify_is_no_go_until_a_boot_race_is_fixed(home, model):
     result = home.run("verify --twin --races")
     text = " ".join(result.stdout.split())
     assert result.exit_code == 1
@@ -57,21 +57,21 @@ def test_race_is_no_go_until_it_is_fixed(home, model):
     assert home.run("verify --twin --races").exit_code == 0
 
 
-def test_twin_without_login_leaves_races_unproven(home):
+def test_boot_race_test_is_unproven_if_login_to_the_twin_fails(home):
     result = home.run("verify --twin --races")
     assert result.exit_code == 3
     assert "the test for races did not finish" in result.stdout
 
 
 @pytest.mark.usefixtures("model")
-def test_race_of_a_changed_twin_is_not_recorded(home, tmp_path):
+def test_boot_race_found_in_a_modified_twin_is_not_saved_as_a_finding(home, tmp_path):
     (tmp_path / "change.sh").write_text("true\n")
     assert home.run(f"verify --twin --races --change-script {tmp_path}/change.sh").exit_code == 1
     assert APP not in home.run("verify").stdout
 
 
 @pytest.mark.usefixtures("model")
-def test_result_survives_the_transfer_from_a_dask_worker(home):
+def test_boot_race_result_survives_pickling_for_a_dask_worker(home):
     home.run("verify --twin --races")
     options = TwinOptions(False, 1 << 30, None, engine="dask://127.0.0.1:1", races=True)
     sent = pickle.loads(pickle.dumps(result_of(home.trials, options, "verify")))
@@ -79,6 +79,6 @@ def test_result_survives_the_transfer_from_a_dask_worker(home):
     assert merge([sent, no_twin("other", "no login")]).races[0].confirmed[0].race.describe() == RACE
 
 
-def test_watch_passes_the_option_to_its_scheduled_runs():
+def test_watch_passes_the_races_option_to_its_scheduled_runs():
     options = {"twin": "weekly", "races": True, "twin_limit": None, "twin_cache": None}
     assert "--races" in watch._build_run_command(Path("home.yaml"), "04:30", options)

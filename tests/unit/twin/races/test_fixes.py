@@ -45,30 +45,30 @@ def shop():
     return with_provider(topology, DB, Provider(Kind.DATABASE, "test $(ready) | grep -q ."))
 
 
-def test_unit_is_ordered_after_a_provider_that_reports_readiness(paste):
+def test_fix_adds_wants_and_after_for_a_dependency_that_reports_readiness(paste):
     assert paste(propose_fixes(home(), APP, REDIS, EXITED)[0]) == {
         "app.service.d/after-redis.conf": ["[Unit]", f"Wants={REDIS}", f"After={REDIS}"]
     }
 
 
-def test_escaped_mount_name_survives_the_shell(paste):
+def test_fix_command_preserves_an_escaped_mount_unit_name_in_the_shell(paste):
     topology = with_provider(home(), r"mnt-my\x20disk.mount", Provider(Kind.MOUNT))
     (lines,) = paste(propose_fixes(topology, APP, r"mnt-my\x20disk.mount", EXITED)[0]).values()
     assert r"Requires=mnt-my\x20disk.mount" in lines
 
 
-def test_server_waits_for_its_address_and_not_only_for_the_target(paste):
+def test_fix_makes_a_server_wait_until_the_ip_it_binds_is_assigned(paste):
     files = paste(propose_fixes(home(addresses={APP: "192.0.2.10"}), APP, NETWORK, EXITED)[0])
     assert "until ip -o address show to 192.0.2.10" in files["wait-for-192.0.2.10.service"][-1]
     assert "After=wait-for-192.0.2.10.service" in files["app.service.d/after-192.0.2.10.conf"]
 
 
-def test_docker_waits_for_the_disk_of_a_container_without_requiring_it(paste):
+def test_fix_orders_docker_after_a_container_mount_with_wants_rather_than_requires(paste):
     files = paste(propose_fixes(shop(), WEB, DISK, STILL_RUNS)[0])
     assert files["docker.service.d/after-mnt-data.conf"][1:] == [f"Wants={DISK}", f"After={DISK}"]
 
 
-def test_container_is_restarted_once_another_is_ready(paste):
+def test_fix_restarts_a_container_once_the_container_it_depends_on_is_ready(paste):
     (fix,) = propose_fixes(shop(), WEB, DB, STILL_RUNS)
     (lines,) = paste(fix).values()
     assert [line for line in lines if line.startswith("ExecStart")] == [
@@ -77,12 +77,12 @@ def test_container_is_restarted_once_another_is_ready(paste):
     ]
 
 
-def test_consumer_that_its_provider_waits_for_gets_a_restart_policy():
+def test_fix_is_a_restart_policy_if_ordering_would_create_a_cycle():
     (fix,) = propose_fixes(home(), DNS, VPN, EXITED)
     assert "After=" not in fix.command
     assert "StartLimitIntervalSec=0" in fix.command
 
 
-def test_provider_after_the_boot_target_is_not_awaited_by_a_unit_of_that_target():
+def test_no_fix_is_proposed_if_ordering_would_create_a_cycle_through_the_boot_target():
     topology = home({REDIS: ("multi-user.target",), "multi-user.target": (APP,)})
     assert propose_fixes(topology, APP, REDIS, STILL_RUNS) == ()

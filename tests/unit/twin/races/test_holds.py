@@ -27,28 +27,30 @@ def journal(attempts, *marks):
 @pytest.mark.parametrize(
     ("start", "recovered", "lost"), [(55, True, True), (80, False, True), (101, False, False)]
 )
-def test_recovery_counts_only_after_the_whole_delay(start, recovered, lost):
+def test_service_counts_as_surviving_a_delay_only_if_it_was_exposed_to_the_full_delay(
+    start, recovered, lost
+):
     boot = journal({APP: [Attempt(start, start)]})
     assert (boot.is_early(APP), boot.is_early(APP, is_lost=True)) == (recovered, lost)
 
 
-def test_provider_is_late_only_if_the_journal_shows_its_hold():
+def test_dependency_counts_as_delayed_only_if_the_journal_confirms_the_delay():
     held = journal({REDIS: [Attempt(101, 102)]}, (15, "held db"), (99, "unplugged"))
     missed = journal({REDIS: [Attempt(20, 102)]})
     assert [*map(held.is_late, (REDIS, DB, NETWORK))] == [True] * 3
     assert [*map(missed.is_late, (REDIS, DB, NETWORK))] == [False] * 3
 
 
-def test_restarted_container_keeps_its_first_start():
+def test_start_time_of_a_restarted_container_is_that_of_the_first_start():
     assert journal({}, (15, "started db"), (90, "started db")).started_at(DB) == 15
 
 
-def test_consumer_gives_up_with_its_last_attempt():
+def test_time_until_a_service_gives_up_is_measured_to_the_last_failed_start():
     assert journal({APP: [Attempt(10, 10, 11), Attempt(20, 20, 22)]}).gave_up_s(APP) == 12
     assert journal({APP: [Attempt(10, 10, 11), Attempt(20, 20)]}).gave_up_s(APP) is None
 
 
-def test_journal_without_the_release_proves_nothing():
+def test_journal_that_lacks_the_end_of_the_injected_delay_raises_unproven():
     with pytest.raises(Unproven, match="journal"):
         Journal.parse(TOPOLOGY, Timeline({APP: [Attempt(1)]}), "")
 
@@ -88,14 +90,16 @@ systemctl() {
 
 
 @pytest.mark.parametrize(("start", "release"), [(0, 48), (30, 78), (60, 108), (999, 81)])
-def test_hold_ends_45_seconds_after_the_last_start(script, tmp_path, start, release):
+def test_injected_delay_ends_45_seconds_after_the_last_awaited_service_starts(
+    script, tmp_path, start, release
+):
     plan = "delay=45 patience=80 limit=300 poll=3 awaited=app.service"
     assert script("controller", f"start={start}{BOOT}", plan) == "released\n"
     assert (tmp_path / "uptime").read_text() == f"{release}.0 0\n"
     assert not (tmp_path / "hold").exists()
 
 
-def test_runc_wrapper_defers_only_the_start_of_a_held_container(script, tmp_path):
+def test_runc_wrapper_delays_the_start_of_only_the_selected_container(script, tmp_path):
     prologue = 'runc=touch root=.; logger() { echo "$3"; }; sleep() { command sleep 0.01; }'
     for name in ("db", "web"):
         (tmp_path / "containers" / name).mkdir(parents=True)

@@ -30,7 +30,7 @@ def result(search, **attempts):
     return report.build(RaceTest(host="home"), search, Timeline(attempts))
 
 
-def test_healthy_host_needs_four_boots_that_hold_every_provider():
+def test_race_search_on_a_healthy_host_delays_every_dependency_within_four_boots():
     search = World(home({"umbrella.service": (POSTGRES,)}, helpers={"umbrella.service"})).search()
     assert len(search.rounds) == 4
     assert {name for plan in search.rounds for name in plan.held} == {*KINDS}
@@ -38,7 +38,7 @@ def test_healthy_host_needs_four_boots_that_hold_every_provider():
 
 
 @pytest.mark.parametrize("stacks", [3, 40])
-def test_number_of_boots_does_not_grow_with_the_services(stacks):
+def test_race_search_needs_at_most_seven_boots_regardless_of_the_service_count(stacks):
     uses = [
         (f"{a}{n}", f"{b}{n}") for n in range(stacks) for a, b in (("web", "api"), ("api", "db"))
     ]
@@ -50,7 +50,9 @@ def test_number_of_boots_does_not_grow_with_the_services(stacks):
 @pytest.mark.parametrize("gave_up_s", [1, 70, None])
 @pytest.mark.parametrize("is_observed", [True, False])
 @pytest.mark.parametrize("provider", KINDS)
-def test_race_is_traced_to_its_provider_and_fixed(provider, is_observed, gave_up_s):
+def test_race_search_identifies_the_late_dependency_and_confirms_a_fix(
+    provider, is_observed, gave_up_s
+):
     topology = home({APP: ()}, [(APP, provider)] if is_observed else [])
     search = World(topology, {(APP, provider)}, gave_up_s).search()
     assert pairs(search) == {(APP, provider)}
@@ -59,14 +61,14 @@ def test_race_is_traced_to_its_provider_and_fixed(provider, is_observed, gave_up
     assert not result(search).clears(APP, provider)
 
 
-def test_race_behind_another_held_provider_is_found():
+def test_race_search_finds_a_race_that_another_delayed_dependency_masks():
     needs = {("a.service", POSTGRES), ("b.service", REDIS)}
     topology = home({"a.service": (REDIS,), "b.service": (POSTGRES,)}, needs)
     assert pairs(World(topology, needs).search()) == needs
 
 
 @pytest.mark.parametrize("needed", [[REDIS], [POSTGRES], [REDIS, POSTGRES]])
-def test_only_the_harmful_dependencies_of_a_consumer_are_named(needed):
+def test_race_search_reports_only_dependencies_whose_delay_breaks_the_service(needed):
     needs = {(APP, provider) for provider in needed}
     assert pairs(World(home(uses=[(APP, REDIS), (APP, POSTGRES)]), needs).search()) == needs
 
@@ -76,7 +78,7 @@ def test_harmless_observed_dependency_is_not_blamed_for_an_unobserved_one():
     assert pairs(search) == {(APP, POSTGRES)}
 
 
-def test_error_that_names_its_provider_saves_the_boots_of_a_split():
+def test_race_search_needs_fewer_boots_if_the_error_message_names_the_dependency():
     def name_redis(_plan, boot):
         failure = replace(FAILED[APP], mentions=frozenset({REDIS}))
         return replace(boot, failures=dict.fromkeys(boot.failures, failure))
@@ -87,7 +89,7 @@ def test_error_that_names_its_provider_saves_the_boots_of_a_split():
     assert len(named.rounds) < len(world.search().rounds)
 
 
-def test_client_of_a_lost_service_gets_no_race_of_its_own():
+def test_cascading_failure_of_a_client_is_not_reported_as_a_separate_race():
     def cascade(_plan, boot):
         more = {"web.service": Failure("web is down")} if boot.failures else {}
         return replace(boot, failures={**boot.failures, **more})
@@ -97,7 +99,7 @@ def test_client_of_a_lost_service_gets_no_race_of_its_own():
     assert (pairs(search), search.unproven) == ({(APP, REDIS)}, [])
 
 
-def test_timeout_that_needs_more_than_the_delay_is_no_race():
+def test_service_that_fails_only_after_longer_than_the_tested_delay_is_not_a_race():
     def survive_exact_delay(plan, boot):
         return replace(boot, failures={}) if APP in plan.timed else boot
 
@@ -115,21 +117,21 @@ def test_failure_that_does_not_recur_is_unproven():
     assert "did not happen again" in search.unproven[0]
 
 
-def test_failure_without_proof_of_the_order_is_unproven():
+def test_failure_is_unproven_unless_the_service_provably_started_before_the_dependency():
     world = World(home(uses=[(APP, REDIS)]), {(APP, REDIS)})
     search = world.search(lambda _plan, boot: replace(boot, early=boot.early - {*boot.failures}))
     assert search.races == []
     assert "app.service has failed" in search.unproven[-1]
 
 
-def test_hold_without_effect_is_unproven():
+def test_race_search_is_unproven_if_the_injected_delay_had_no_effect():
     search = World(home()).search(lambda _plan, boot: replace(boot, late=boot.late - {REDIS}))
     assert f"does not show that {REDIS} was held" in search.unproven[0]
     assert REDIS not in result(search).survived
 
 
 @pytest.mark.parametrize("waiting", [frozenset(), frozenset({APP})])
-def test_consumer_that_starts_after_the_release_is_unproven_unless_it_waited(waiting):
+def test_service_that_starts_after_the_delay_ends_is_unproven_unless_it_was_waiting(waiting):
     search = World(home(uses=[(APP, REDIS)])).search(
         lambda _plan, boot: replace(boot, early=boot.early - {APP}, waiting=waiting)
     )
@@ -138,7 +140,7 @@ def test_consumer_that_starts_after_the_release_is_unproven_unless_it_waited(wai
 
 
 @pytest.mark.parametrize("uses", [[], [(APP, REDIS)]])
-def test_race_behind_a_job_that_was_slow_once_is_found(uses):
+def test_race_search_finds_a_race_that_a_slow_job_masked_in_one_boot(uses):
     slow = [frozenset({APP})]
 
     def stall_once(plan, boot):
@@ -169,24 +171,24 @@ def test_fix_that_does_not_help_is_not_offered():
     assert "systemctl" not in race.fix
 
 
-def test_finding_has_the_margin_of_the_real_boot():
+def test_race_finding_includes_the_timing_margin_measured_in_the_real_boot():
     search = World(home(uses=[(APP, REDIS)]), {(APP, REDIS)}).search()
     (entry,) = result(search, **{REDIS: [Attempt(2, 3)], APP: [Attempt(7, 7)]}).confirmed
     assert (entry.race.delay_s, entry.race.margin_s) == (45, 4)
 
 
 @pytest.mark.parametrize("provider", [NETWORK, DNS, VPN, DISK, REDIS])
-def test_ordered_consumer_clears_its_earlier_race(provider):
+def test_earlier_race_is_cleared_once_the_service_is_ordered_after_the_dependency(provider):
     assert result(World(home({APP: (provider,)})).search()).clears(APP, provider)
 
 
-def test_mount_that_the_whole_boot_waits_for_is_not_held():
+def test_mount_that_the_whole_boot_waits_for_is_not_delayed():
     search = World(home({"basic.target": (DISK,), APP: ("basic.target",)})).search()
     assert all(DISK not in plan.held for plan in search.rounds)
     assert result(search).clears(APP, DISK)
 
 
-def test_boot_without_result_is_unproven_and_its_pairs_are_listed():
+def test_failed_test_boot_is_unproven_and_lists_the_untested_dependencies():
     search = Search(home())
     search.next_round()
     search.record_error("ssh fails")

@@ -48,7 +48,7 @@ def survey(references=None, lost=()):
     return Survey(state, Ordering(dict.fromkeys(UNITS, ())), references, lost).topology()
 
 
-def test_providers_include_those_without_an_observed_consumer():
+def test_dependencies_to_delay_include_those_without_an_observed_client():
     topology = survey()
     assert {name: provider.kind for name, provider in topology.providers.items()} == {
         NETWORK: Kind.NETWORK,
@@ -61,14 +61,14 @@ def test_providers_include_those_without_an_observed_consumer():
     assert topology.uses == {(APP, REDIS)}
 
 
-def test_configured_port_or_container_name_is_a_dependency():
+def test_port_or_container_name_in_a_service_config_counts_as_a_dependency():
     topology = survey({("ports", APP): ["8100"], ("names", "/shop-web"): ["db"]})
     assert topology.uses == {(APP, REDIS), (APP, API), ("container shop/web", "container shop/db")}
     assert "sport = :8100" in topology.providers[API].ready_test
     assert topology.providers[REDIS].ready_test == ""
 
 
-def test_remote_and_lost_providers_are_listed_as_not_tested():
+def test_remote_and_stopped_dependencies_are_listed_as_not_tested_for_races():
     topology = survey(lost={REDIS})
     assert REDIS not in topology.providers
     assert topology.gaps == (
@@ -77,13 +77,13 @@ def test_remote_and_lost_providers_are_listed_as_not_tested():
     )
 
 
-def test_settings_yield_their_local_ports_and_nothing_else():
+def test_config_scan_extracts_only_the_ports_of_local_addresses():
     text = 'postgres://u:secret@localhost:5432/x ("127.0.0.1", 6379) http://192.0.2.50:81 -p 8180'
     script = SH("functions", ADDRESSES=r"127\.0\.0\.1") + "ports"
     assert subprocess.check_output(["sh", "-c", script], input=text, text=True) == "5432 6379 "
 
 
-def test_loss_that_an_ordinary_boot_has_too_is_no_race():
+def test_unit_that_also_fails_in_an_undelayed_boot_is_not_reported_as_a_race():
     ordinary = snapshot({"nginx.service": RUNNING, "cron.service": FAILED}, boot_id="first")
     delayed = snapshot({"nginx.service": FAILED, "cron.service": FAILED}, boot_id="second")
     control = Control.of(baseline(), ordinary, ())
