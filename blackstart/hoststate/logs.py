@@ -41,10 +41,10 @@ _JOURNAL_LINE = re.compile(r"\[ *[\d.]+\] (\S+?)(?:\[\d+\])?: +(.*)")
 _CYCLE = "systemd: found an ordering cycle of"
 _FILE_LINE = re.compile(r"file (\S+): (.*)")
 _PREFIX = re.compile(
-    r"^(\[?[\d/:.T -]{10,}(UTC|Z)?\]?:? *|\d+:[CMS] [\w :.]+ [#*] "
+    r"^(\[?(?:(?!\d+\.\d+\.\d+\.\d)[\d/:.T -]){10,}(UTC|Z)?\]?:? *|\d+:[CMS] [\w :.]+ [#*] "
     r"|\[(error|\d+)\] |\d+#\d+: (\*\d+ )?)+"
 )
-"""Matches the time and process id with which a line of a log file begins."""
+"""Matches the time and process id with which a line of a log file begins, but no IPv4 address."""
 _NETWORK_FILES = (
     r"/etc/(network/|netplan/|systemd/network/|NetworkManager/|nftables|iptables/|ufw/)"
 )

@@ -23,3 +23,10 @@ def test_container_log_is_read_only_while_docker_runs(tmp_path, is_active):
 
 def test_quoted_log_line_has_its_labelled_password_redacted():
     assert logs.clean("the password for today: kWmzRtbqe") == "the password for today: <secret>"
+
+
+@pytest.mark.parametrize("prefix", ["", "2026/12/30 02:44:19 ", "[2026-12-30T02:44:19.120Z] "])
+def test_log_line_loses_its_timestamp_but_keeps_a_leading_address(prefix):
+    line = f"file /var/log/app.log: {prefix}127.0.0.1:6379: Connection refused"
+    expected = "/var/log/app.log: 127.0.0.1:6379: Connection refused"
+    assert logs.messages([line], of_unit=True) == [expected]
