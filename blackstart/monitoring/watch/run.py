@@ -203,7 +203,13 @@ def _observe_site(
         twins = {}  # this schedule boots no twins, so nothing would ever update their results
     elif options.twin is not None and not options.baseline:
         due = hosts_due_for_twin(
-            options.twin, inventory, twins, fingerprints, now, book=_read_record(inventory)
+            options.twin,
+            inventory,
+            twins,
+            fingerprints,
+            now,
+            book=_read_record(inventory),
+            races="--races" in options.twin_options,
         )
     for host, reason in due.items():
         click.echo(f"booting a twin of {host}: {reason}", err=True)

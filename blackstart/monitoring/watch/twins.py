@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 from blackstart.model.finding import Severity
 from blackstart.model.inventory import Inventory
+from blackstart.model.races import RACES
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.state import TwinResult
@@ -26,8 +27,12 @@ def hosts_due_for_twin(  # noqa: PLR0913
     now: datetime,
     *,
     book: Book | None,
+    races: bool = False,
 ) -> dict[str, str]:
-    """Return the nodes whose twin should be booted now, each with the reason."""
+    """Return the nodes whose twin should be booted now, each with the reason.
+
+    An open boot race is a reason only for twins that test ``races``, since no other can close it.
+    """
     due = {}
     failures = [
         result
@@ -43,7 +48,7 @@ def hosts_due_for_twin(  # noqa: PLR0913
                 and finding.severity is Severity.CRITICAL
                 and finding.accepted_by(inventory.accept, now.date()) is None
                 for finding in (*last.findings, *failures)
-                if finding.target == host
+                if finding.target == host and (races or finding.check != RACES)
             )
             # A twin that did not pass is repeated on either trigger, so that a fix is noticed.
             triggers = {*policy.split(","), *((WEEKLY, CHANGED) if open_problem else ())}

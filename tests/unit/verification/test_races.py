@@ -2,6 +2,8 @@
 
 import json
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +12,8 @@ from blackstart.graph.observed import ObservedServices
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.races import RACES, ConfirmedRace, Race, RaceTest
+from blackstart.monitoring.watch.state import TwinResult
+from blackstart.monitoring.watch.twins import hosts_due_for_twin
 from blackstart.reports.findings.book import findings_file, read
 from blackstart.runtime.directories import DRILLS
 from blackstart.verification.status import read_site_status
@@ -138,3 +142,14 @@ def test_findings_file_in_format_3_is_migrated_to_format_4_to_store_race_results
     file.write_text(json.dumps({"format": 3, "site": "rack"}))
     run_races(home, PHOTOS, survived=(NGINX, PHOTOS))
     assert (book().format, book().survived["nas"].services) == (4, {REDIS: (NGINX,)})
+
+
+@pytest.mark.parametrize("races", [False, True])
+def test_open_boot_race_makes_the_watch_repeat_only_twins_that_test_races(home, races):
+    run_races(home, PHOTOS)
+    now = datetime.now(UTC)
+    twins = {"nas": TwinResult(booted=now - timedelta(days=8), digest="same")}
+    unchanged = {"nas": SimpleNamespace(is_complete=True, digest="same")}
+    site = load(home.file)
+    due = hosts_due_for_twin("changed", site, twins, unchanged, now, book=book(), races=races)
+    assert ("nas" in due) is races
