@@ -11,7 +11,7 @@ command continues. A limited rack needs longer time limits: start it with ``BLAC
 Two alternatives are scored on the same drills: the declared budgets, and as long as the last drill
 of the kind, give or take a sixth. Hindsight shows how well the site repeats itself; it is no strict
 bound, as the goal is for the median width. The results are written as JSON and as
-``docs/speed.md``.
+``benchmarks/README.md``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Generates ``docs/speed.md`` from the stored benchmark results."""
+"""Generate ``docs/speed.md`` and ``benchmarks/README.md`` from the stored results."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from statistics import median
 from typing import Any
 
 PAGE = Path(__file__).parents[1] / "docs/speed.md"
+DETAILS_PAGE = Path(__file__).with_name("README.md")
 RESULTS = Path(__file__).parent / "results"
 ALIKE = 10
 """The percentage by which two runs may always differ, since a single round has no spread."""
@@ -19,10 +20,25 @@ HEAD = """\
 
     tox -e bench -- NAME
 
+Each heading ends with the benchmark's NAME. A load average above the number of CPUs inflates the
+times. [Component benchmarks](../benchmarks/README.md) cover host reads, probes, large sites and
+forecasts."""
+DETAILS_HEAD = """\
+<!-- Generated: tox -e bench -- NAME -->
+
+# Component benchmarks
+
+    tox -e bench -- NAME
+
+[Performance](../docs/speed.md) has the times of whole commands; this page measures their parts.
 Each heading ends with the benchmark's NAME. Where possible, figures are ratios within one run, so
-they do not depend on the computer's speed. `benchmarks/results/` has the full data, and a run
-also prints whether it meets its goal. Figures from before 2026-12-29, and those of
-twins, predate version 0.4.0, which reads more of each host."""
+they do not depend on the computer's speed. [`results/`](results/) has the full data of both pages,
+and a run also prints whether it meets its goal. Figures from before 2026-12-29 predate version
+0.4.0, which reads more of each host."""
+LAST_TWIN_RUN_OF_0_3 = "2026-12-29"
+
+Sections = dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]]
+"""The title and the formatter of each benchmark on a page."""
 
 
 class Remark(str):
@@ -298,6 +314,21 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
             f"{what}, at most {most} (measured: {figure:.4g})", figure <= most, "see the table"
         )
     yield from twin_command(result["command"], 2 * floor["seconds"])
+    yield from twin_caveat(result)
+
+
+def twin_summary(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the time to a twin's verdict, without its stages."""
+    seconds, floor_s = result["command"]["seconds"], 2 * result["rows"]["floor"]["seconds"]
+    yield f"`verify --twin` [takes {seconds:.0f} s](../benchmarks/README.md#the-whole-command) for"
+    yield f"the demo host, and two local boots take {floor_s:.0f} s ({result['emulator']})."
+    yield from twin_caveat(result)
+
+
+def twin_caveat(result: dict[str, Any]) -> Iterator[str]:
+    """Warn if a twin was measured with an earlier release."""
+    if result["day"] <= LAST_TWIN_RUN_OF_0_3:
+        yield "These figures predate version 0.4.0, which reads more of each host."
 
 
 TWIN_STAGES = {
@@ -346,8 +377,10 @@ def races(result: dict[str, Any]) -> Iterator[str]:
             f"| {row['boots']} | {row['races']} | {row['boots_with_races']} |"
         )
     if run := result.get("command"):
-        yield f"\nThe command took {run['boots']} boots and {run['seconds']} s, of which the plain"
-        yield f"twin took {run['plain_boots']} boots and {run['plain_s']} s; {run['emulator']}."
+        yield f"\n{dated('On a running host', run)}, `verify --twin --races` took {run['boots']}"
+        yield f"boots and {run['seconds']} s, of which the plain twin took {run['plain_boots']}"
+        yield f"boots and {run['plain_s']} s ({run['emulator']}; hold time: {run['hold_s']:g} s;"
+        yield f"confirmed races: {run['races']}; exit code: {run['exit_code']})."
     else:
         yield "\nThe time of the whole command has not been measured."
 
@@ -359,6 +392,7 @@ def sibling(result: dict[str, Any]) -> Iterator[str]:
     yield f"with a round trip of 1 ms; {result['emulator']}. Its own sshd answered after {remote} s"
     yield f"in a twin, and after {local} s when QEMU opened a local copy"
     yield f"(medians; rounds: {result['rounds']})."
+    yield from twin_caveat(result)
     what = f"at most 1.3 times the local boot (measured: {remote / local:.2f})"
     yield goal(what, remote <= 1.3 * local, "see above")
 
@@ -460,16 +494,20 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
     yield goal(f"a third of both figures of {revision}", max(processes, cpu) <= 1 / 3, why)
 
 
-SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
+COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "drill_reads": ("A drill's reads of an emulated host", drill_reads),
+    "overhead": ("Overhead of a drill", overhead),
+    "verify": ("Verification of a site", verify),
+    "twin": ("Booting a twin", twin_summary),
+    "races": ("Finding boot races", races),
+}
+COMPONENTS: Sections = {
     "startup": ("Command startup", startup),
     "verification": ("Collecting facts from hosts", verification),
     "workers": ("Collecting facts from hosts with Dask", workers),
     "probes": ("Probes", probes),
     "detection": ("Detecting a recovery", detection),
-    "overhead": ("Overhead of a drill", overhead),
-    "verify": ("Verification of a site", verify),
     "host_state": ("Reading a host's state", host_state),
     "behaviour": ("Reading the behaviour of services", behaviour),
     "guests": ("Reading a hypervisor's guests", guests),
@@ -478,7 +516,6 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),
     "twin": ("Booting a twin", twin),
-    "races": ("Finding boot races", races),
     "sibling": ("Booting a guest's twin", sibling),
 }
 
@@ -495,7 +532,9 @@ def again(stored: dict[str, dict[str, Any]]) -> Iterator[str]:
     yield "\n## Repeatability\n"
     yield f"{len(figures) - len(differing)} of {len(figures)} figures agree with the previous run."
     yield "Two figures agree if, after scaling for the computer's speed, they differ by at most"
-    yield f"the spread within one run, or by {ALIKE}%." + " These differ:" * bool(differing)
+    yield f"the spread within one run, or by {ALIKE}%."
+    if differing:
+        yield "These differ, possibly because blackstart or the benchmark changed between the runs:"
     for what, now, before in differing:
         yield f"\n- {what}: {spread(now)}, previously {spread(before)}"
 
@@ -514,29 +553,31 @@ def spread(figure: list[float]) -> str:
 
 def print_remarks(name: str, result: dict[str, Any]) -> None:
     """Print a benchmark's goals and its profile."""
-    if name in SECTIONS:
-        _, section = SECTIONS[name]
+    sections = COMMANDS | COMPONENTS
+    if name in sections:
+        _, section = sections[name]
         print(*(line for line in section(result) if isinstance(line, Remark)), sep="\n")
 
 
+def render(sections: Sections, stored: dict[str, dict[str, Any]]) -> Iterator[str]:
+    """Format each section that has a stored result, with its date and hardware."""
+    for name, (title, section) in sections.items():
+        if result := stored.get(name):
+            machine = result["machine"]
+            yield f"\n## {title}: `{name}`\n"
+            yield from (line for line in section(result) if not isinstance(line, Remark))
+            yield (
+                f"\nMeasured {result['day']} on {machine['processors']} x {machine['processor']}, "
+                f"load {machine['load']}, Python {machine['python']}."
+            )
+
+
 def write() -> None:
-    """Write the page from all stored results."""
-    lines = [HEAD]
-    stored = {}
-    for name, (title, section) in SECTIONS.items():
-        file = RESULTS / f"{name}.json"
-        if not file.exists():
-            continue
-        stored[name] = result = json.loads(file.read_text())
-        on = result["machine"]
-        lines += [f"\n## {title}: `{name}`\n"]
-        lines += (line for line in section(result) if not isinstance(line, Remark))
-        lines.append(
-            f"\nMeasured {result['day']} on {on['processors']} x {on['processor']}, "
-            f"load {on['load']}, Python {on['python']}."
-        )
-    lines += again(stored)
-    PAGE.write_text("\n".join(lines) + "\n")
+    """Write both pages from the stored results."""
+    stored = {file.stem: json.loads(file.read_text()) for file in sorted(RESULTS.glob("*.json"))}
+    PAGE.write_text("\n".join([HEAD, *render(COMMANDS, stored), ""]))
+    details = [DETAILS_HEAD, *render(COMPONENTS, stored), *again(stored), ""]
+    DETAILS_PAGE.write_text("\n".join(details))
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
     tox -e bench -- rack_start [--beside COMMIT]
 
 Beside another commit both start in turn on the same computer, and the ratio is what counts. The
-results are written as JSON and as the page ``docs/speed.md``.
+results are written as JSON and as the page ``benchmarks/README.md``.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Keeps the result of a benchmark beside that of the run before it, and shows both.
 
-A figure that was right comes again: ``docs/speed.md`` says whether it did.
+A figure that was right comes again: ``benchmarks/README.md`` says whether it did.
 """
 
 from __future__ import annotations

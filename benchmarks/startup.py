@@ -3,7 +3,7 @@
     tox -e bench -- startup
 
 Each figure is processor time as a share of the other command's. Both take turns, so that a busy
-computer slows both. The results are written as JSON and as the page ``docs/speed.md``.
+computer slows both. The results are written as JSON and as ``benchmarks/README.md``.
 """
 
 from __future__ import annotations

@@ -3,7 +3,8 @@
     tox -e bench -- workers [--hosts 100 1000] [--workers 1 2 4]
 
 Hosts, scheduler and workers are all on this computer (``loopback_hosts.py``), so that its
-processors limit what more workers gain. The results are written as JSON and as ``docs/speed.md``.
+processors limit what more workers gain. The results are written as JSON and as
+``benchmarks/README.md``.
 """
 
 from __future__ import annotations

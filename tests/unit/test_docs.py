@@ -17,7 +17,12 @@ from .authoring import API_PAGE, MADE, PAGE, api_page, sections, write_page
 from .reference import commands_page, inventory_page, worlds_page
 
 ROOT = Path(__file__).parents[2]
-PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "reports/README.md", *sorted(ROOT.glob("docs/**/*.md"))]
+PAGES = [
+    *sorted(ROOT.glob("*.md")),
+    ROOT / "benchmarks/README.md",
+    ROOT / "reports/README.md",
+    *sorted(ROOT.glob("docs/**/*.md")),
+]
 
 
 def first_column(page: str) -> set[str]:
