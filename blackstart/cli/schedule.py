@@ -117,7 +117,10 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     save_outcome(new, NOT_YET)
     click.echo(f"{name}: the next run is on {first_run:%a %Y-%m-%d %H:%M} UTC")
     if os.geteuid() != 0:
-        click.echo("the timer stops when you log out; to keep it running: loginctl enable-linger")
+        click.echo(
+            "the timer stops when you log out; to keep it running: "
+            "sudo loginctl enable-linger $USER"
+        )
     click.echo(f"to run the drill now, attended: {command_line(f'schedule run {name}')}")
 
 

@@ -134,7 +134,10 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
     )
     _print("page", str(publish.status_page_file(inventory).absolute()))
     if os.geteuid() != 0:
-        _print("note", "the timer stops when you log out; to keep it on: loginctl enable-linger")
+        _print(
+            "note",
+            "the timer stops when you log out; to keep it on: sudo loginctl enable-linger $USER",
+        )
     if inventory.notify is None or not inventory.notify.to:
         _print("note", "no notifications will be sent: add `notify:` to the inventory")
     else:
