@@ -22,7 +22,7 @@ HEAD = """\
 
     python -m pydoc blackstart.checks.test_fstab   # sources, reasons and limits of these checks
 
-Each heading is a file of `checks/`. `checks.md` says which findings block an act.
+Each heading is a file of `checks/`. `checks.md` says which findings block an operation.
 """
 
 
