@@ -35,7 +35,7 @@ TESTS = (
     "unit/suites/test_judge.py",
     "unit/twin/test_findings.py",
     "unit/twin/test_coverage.py",
-    "unit/switches/test_guards.py",
+    "unit/drivers/switches/test_guards.py",
     *(f"unit/twin/guests/test_{it}.py" for it in ("appliance_judge", "hypervisor")),
     "unit/twin/site/test_first_boot.py",
     *(f"simulation/test_{it}.py" for it in ("cases", "recover_released")),

@@ -26,7 +26,7 @@ from blackstart.rack.topology import PVE
 from blackstart.safety.open_faults import open_faults
 from tests.rack.command import boot_id, eventually, on, reachable, slowness
 from tests.rack.drills import BOUND_S, COLOURING, INVENTORY, ROOT
-from tests.unit.switches.plugs import ShellyGen2, declare, serving
+from tests.unit.drivers.switches.plugs import ShellyGen2, declare, serving
 
 PASSWORD = "the password of the plugs"
 NODE, NAS, GUEST = "pve2", "nas1", "maas"

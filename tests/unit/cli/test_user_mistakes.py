@@ -11,7 +11,7 @@ from blackstart import kill_service, restart_service, step_clock, stop_service
 from blackstart.drill import Drill
 from blackstart.errors import ScenarioError
 from blackstart.model.parts import Path
-from tests.unit import authoring
+from tests.unit.docs import authoring
 from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 

@@ -14,7 +14,7 @@ from blackstart.model.quantities import PATTERN
 from blackstart.simulation.failure_modes import Lies
 
 HEAD = """\
-<!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/test_docs.py -->
+<!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/docs/test_docs.py -->
 
 """
 INVENTORY = f"""\

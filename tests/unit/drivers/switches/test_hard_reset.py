@@ -15,9 +15,9 @@ from blackstart.faults.reboot import power_cut
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.snapshot import observed
 from tests.simulation.site import circumstances_of
+from tests.unit.drivers.switches.lab import Lab
 from tests.unit.faults.dark_site import whole
 from tests.unit.safety.guarding import refusals, request_for
-from tests.unit.switches.lab import Lab
 
 
 def answering(lab, answers):

@@ -11,7 +11,7 @@ import pytest
 from blackstart.errors import InventoryError
 from blackstart.loader.inventory import parse
 
-PAGE = Path(__file__).parents[3] / "docs" / "power-control.md"
+PAGE = Path(__file__).parents[4] / "docs" / "power-control.md"
 PLUG = "{shelly: {address: 192.0.2.40}}"
 
 

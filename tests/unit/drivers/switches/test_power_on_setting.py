@@ -21,8 +21,8 @@ from tests.unit.checks.proxmox_cases import assert_red, assert_unproven, site
 from tests.unit.checks.proxmox_site import inventory
 from tests.unit.collect.test_readiness import collector
 from tests.unit.doctor.doctoring import contacts, only
-from tests.unit.switches.lab import BY_HAND, FENCE, Lab
-from tests.unit.switches.plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
+from tests.unit.drivers.switches.lab import BY_HAND, FENCE, Lab
+from tests.unit.drivers.switches.plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 
 STAYING_OFF = [
     (ShellyGen1, {"default_state": "off"}),

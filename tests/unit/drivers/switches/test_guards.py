@@ -16,8 +16,8 @@ from blackstart.model.circumstances import Route
 from blackstart.simulation.snapshot import observed
 from blackstart.simulation.switches import SimulatedSwitch
 from tests.simulation.site import circumstances_of
+from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
 from tests.unit.safety.guarding import refusals, request_for
-from tests.unit.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
 
 UNPROVEN = r"practised: no drill has shown that the present power switch of {} cuts"
 

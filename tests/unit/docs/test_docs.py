@@ -16,7 +16,7 @@ from blackstart.safety.guard import GUARDS
 from .authoring import API_PAGE, MADE, PAGE, api_page, sections, write_page
 from .reference import commands_page, inventory_page, worlds_page
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PAGES = [
     *sorted(ROOT.glob("*.md")),
     ROOT / "benchmarks/README.md",

@@ -27,7 +27,7 @@ from blackstart.model.observed import Record
 from blackstart.model.readiness import Readiness
 from blackstart.plugin import scenarios, targets
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PAGE = ROOT / "docs/write.md"
 API_PAGE = ROOT / "docs/api.md"
 STARTER = ROOT / "blackstart/starter"

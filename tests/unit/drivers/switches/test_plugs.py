@@ -15,7 +15,7 @@ from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.reach import State
 from tests.programs import needs
 from tests.unit.doctor.doctoring import contacts, declared, only
-from tests.unit.switches.plugs import (
+from tests.unit.drivers.switches.plugs import (
     OldTasmota,
     Plug,
     ShellyGen1,
