@@ -16,6 +16,7 @@ class States:
     """The states of one boot of a machine. Both methods raise ``DriverError``."""
 
     reader: StateReader
+    reads_modules: bool = True
     _with_modules: HostState | None = None
 
     def read_baseline(self) -> HostState:
@@ -27,6 +28,8 @@ class States:
         return self._add_modules(self.reader.read(baseline, last=last))
 
     def _add_modules(self, state: HostState) -> HostState:
+        if not self.reads_modules:
+            return state
         if self._with_modules is None or not self._with_modules.modules.known:
             reader = StateReader(self.reader.runner, self.reader.host, parts=("modules",))
             self._with_modules = reader.read()

@@ -41,7 +41,7 @@ class Control:
     def of(cls, baseline: Baseline, twin: HostState, losses: Iterable[Loss]) -> Control:
         """Describe the boot that led to the state ``twin``, and to these losses."""
         # What the shutdown has killed is a result of the previous round.
-        baseline = replace(baseline, omit=(*baseline.omit, "killed"))
+        baseline = replace(baseline, omit=(*baseline.omit, "killed", "modules"))
         old, new = baseline.state.behaviour.value, twin.behaviour.value
         if old is not None and new is not None:
             self_contained = frozenset(

@@ -139,6 +139,8 @@ class DelayedBoot(Boot):
             trial.stage = f"{label}: {stage}"
 
         super().__init__(trial.machine, expected, show, trial.passphrase_source())
+        # The usual boots have compared the rest, which no delay can change.
+        self._states.reader.is_brief, self._states.reads_modules = True, False
         self._is_new = is_new
         self._released_at: float | None = None
         self._latest_release = time.monotonic() + expected.timeout_s / 2
