@@ -381,6 +381,8 @@ def races(result: dict[str, Any]) -> Iterator[str]:
         yield f"boots and {run['seconds']} s, of which the plain twin took {run['plain_boots']}"
         yield f"boots and {run['plain_s']} s ({run['emulator']}; hold time: {run['hold_s']:g} s;"
         yield f"confirmed races: {run['races']}; exit code: {run['exit_code']})."
+        if run["has_cache"]:
+            yield "The disk blocks were cached with `--twin-cache`."
     else:
         yield "\nThe time of the whole command has not been measured."
 

@@ -49,9 +49,11 @@ def plan(services: int) -> dict[str, float]:
     }
 
 
-def run_command(inventory: Path) -> dict[str, Any]:
+def run_command(inventory: Path, cache: Path | None) -> dict[str, Any]:
     """Run ``verify --twin --races``, and split its time where the test for races begins."""
     options = (f"--inventory={inventory}", "--twin", "--races", "--json=result.json")
+    if cache is not None:
+        options += (f"--twin-cache={cache.resolve()}",)
     command = module_command("blackstart", "verify", *options)
     began, plain_s = time.monotonic(), 0.0
     with TemporaryDirectory() as directory:
@@ -64,6 +66,7 @@ def run_command(inventory: Path) -> dict[str, Any]:
     return {
         "emulator": twin["emulator"],
         "hold_s": load(inventory).hold,
+        "has_cache": cache is not None,
         "exit_code": process.returncode,
         "races": len(twin["races"]["confirmed"]),
         "plain_boots": twin["boots"].index(BOOT_KIND),
@@ -77,12 +80,14 @@ def main() -> None:
     """Measure, and store the result."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--inventory", type=Path, help="a site with one running host")
-    inventory = parser.parse_args().inventory
+    parser.add_argument("--twin-cache", type=Path, help="the disk blocks of an earlier run")
+    arguments = parser.parse_args()
+    inventory = arguments.inventory
     result = {"planner": {services: plan(services) for services in (10, 100)}}
     if inventory is None:
         result |= results.earlier("races", "command")
     else:
-        result["command"] = run_command(inventory.resolve())
+        result["command"] = run_command(inventory.resolve(), arguments.twin_cache)
     results.keep("races", result, {})
 
 
