@@ -157,7 +157,9 @@ def test_guest_is_stopped_and_started_through_proxmox_tasks(site: Site) -> None:
         guests.start("app1", timeout_s=60)
 
 
-def test_unreachable_nas_is_reported_without_delaying_other_reads(site: Site) -> None:
+def test_fact_collection_reports_hung_nfs_mounts_without_hanging_when_the_nas_is_unreachable(
+    site: Site,
+) -> None:
     """pve1 loses its way to the NAS: its NFS mounts really hang, and the snapshot does not."""
     way = f"ip route {{}} blackhole {NAS}/32"
 

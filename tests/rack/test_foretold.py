@@ -193,5 +193,5 @@ def test_real_cold_start_has_the_outcome_that_the_rehearsal_predicted(
     assert heard(network) == sending, "the guests themselves are heard, unlike their copies"
 
 
-def test_rehearsal_prediction_cases_cover_ten_misconfigurations() -> None:
+def test_restore_test_versus_cold_start_comparison_defines_ten_config_drift_cases() -> None:
     assert sum(map(len, DRIFTS.values())) == 10

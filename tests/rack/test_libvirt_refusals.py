@@ -148,7 +148,7 @@ def test_verify_reports_no_problem_for_the_healthy_libvirt_guests(foretold: Deci
 
 
 @pytest.mark.usefixtures("foretold")
-def test_reboot_drill_loses_exactly_the_guests_that_libvirt_refuses_to_start(
+def test_reboot_drill_fails_and_reports_exactly_the_guests_that_libvirt_refuses_to_start(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     told = DrillRoom(tmp_path_factory.mktemp("drill"), INVENTORY).run("test_node_reboot", HOST)

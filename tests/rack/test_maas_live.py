@@ -117,7 +117,9 @@ def test_maas_restart_drops_a_dynamic_host_entry_but_keeps_a_reservation(unit: s
     assert ENTRY in declared()
 
 
-def test_checks_predict_which_guest_changes_address_after_a_maas_restart(site: Site) -> None:
+def test_maas_check_predicts_an_ip_change_for_a_guest_with_only_a_dynamic_dhcp_host_entry(
+    site: Site,
+) -> None:
     reservation(f"dynamic {K3S2.mac}")
     try:
         judged = evaluate_address_book(address_book(site.inventory, site.facts()))

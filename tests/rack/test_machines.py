@@ -136,7 +136,7 @@ def test_every_machine_uses_all_its_processors() -> None:
         assert on(machine.name, "nproc") in (str(machine.cpus), "1")  # with few free cores
 
 
-def test_rack_power_command_switches_a_machine() -> None:
+def test_rack_power_command_powers_a_machine_off_and_on() -> None:
     before = boot_id("nas1")
     assert rack("power", "nas1", "off").stdout == "nas1: off\n"
     assert status()["machines"]["nas1"]["power"] == "Off"
@@ -146,7 +146,7 @@ def test_rack_power_command_switches_a_machine() -> None:
     assert boot_id("nas1") != before
 
 
-def test_bmc_can_acknowledge_a_power_command_without_executing_it(
+def test_bmc_with_an_injected_fault_acknowledges_a_power_off_but_leaves_the_machine_running(
     nas: sushy.resources.system.system.System,
 ) -> None:
     before = boot_id("nas1")
@@ -157,7 +157,7 @@ def test_bmc_can_acknowledge_a_power_command_without_executing_it(
     assert boot_id("nas1") == before
 
 
-def test_delayed_power_on_happens_without_a_connected_client(
+def test_redfish_timed_power_on_action_powers_the_machine_off_and_later_boots_it_again(
     nas: sushy.resources.system.system.System,
 ) -> None:
     before = boot_id("nas1")

@@ -77,7 +77,9 @@ def test_misconfigured_guests_make_verify_no_go_and_the_drill_fail(inventory, tm
     assert lost == {f"undeclared/{NODE}/116", f"undeclared/{NODE}/120"}
 
 
-def test_repaired_guests_make_verify_go_and_the_drill_pass(inventory, tmp_path):
+def test_verify_and_the_node_reboot_drill_pass_after_guest_autostart_and_disks_are_restored(
+    inventory, tmp_path
+):
     on(NODE, f"pct set 120 --onboot 1 && {{ [ ! -e {LOST} ] || mv {LOST} {DISKS}; }}")
     on(NODE, "pct start 120; qm start 116; true", timeout=240)
     for guest in ("app1", "k3s3"):

@@ -170,7 +170,9 @@ def test_fault_is_reverted_while_terminal_output_is_paused(room: Room) -> None:
 
 
 @pytest.mark.parametrize("number", [1, -1], ids=["blackstart", "pytest"])
-def test_fault_is_reverted_when_one_drill_process_gets_sigterm(room: Room, number: int) -> None:
+def test_fault_is_reverted_when_either_blackstart_or_its_pytest_child_gets_sigterm(
+    room: Room, number: int
+) -> None:
     terminal = Terminal(room, f"sigterm{number}")
     os.kill(terminal.processes()[number], signal.SIGTERM)
     terminal.roll_back()

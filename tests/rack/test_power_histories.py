@@ -157,7 +157,7 @@ SMALL_BATTERY = Flaw(
 )
 
 
-def test_hosts_stay_off_only_if_mains_returns_within_the_predicted_time_window(flawed):
+def test_hosts_fail_to_power_on_only_if_the_outage_length_is_in_the_predicted_unsafe_range(flawed):
     with flawed(SMALL_BATTERY) as site:
         hosts = site.host_power()
     policies = dict.fromkeys(ALL, Observed(source="as the rack starts", value="AlwaysOn"))

@@ -73,7 +73,9 @@ def test_backup_with_an_empty_database_fails(site: Bench) -> None:
     assert "in the copy, ledger: /var/lib/ledger had the SQLite database" in output
 
 
-def test_backup_with_less_data_and_without_a_newer_service_passes(site: Bench) -> None:
+def test_restore_test_passes_when_rows_and_a_service_were_added_after_the_backup(
+    site: Bench,
+) -> None:
     set_rows(site, "ledger", 100)
     back_up(site)
     set_rows(site, "ledger", 3000)

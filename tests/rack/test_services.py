@@ -34,7 +34,7 @@ def booted(guest: Guest) -> bool:
 
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
-def test_rack_guest_has_no_failed_unit_and_its_expected_address(guest: Guest) -> None:
+def test_rack_guest_has_its_configured_mac_and_ip_and_no_failed_units(guest: Guest) -> None:
     assert on(guest.name, "systemctl is-system-running") == "running"
     links = json.loads(on(guest.node, f"{GUEST} interfaces {guest.vmid}"))
     (card,) = (link for link in links if link["ifname"] == "eth0")

@@ -57,7 +57,7 @@ def steps(folder: Path) -> list[str]:
 
 
 @pytest.mark.timeout(4 * STEP_S)
-def test_starter_scenario_can_be_planned_killed_recovered_and_run(
+def test_starter_project_drill_passes_after_a_killed_run_is_cleaned_up_by_the_recover_command(
     commands: Path, folder: Path
 ) -> None:
     # -P: as the command `pytest`, which does not look for modules in the current directory.

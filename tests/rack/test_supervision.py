@@ -36,7 +36,7 @@ def nothing_left(pids: list[int]) -> bool:
     return all(gone) and not network.exists() and not RUNTIME.exists()
 
 
-def test_rack_down_leaves_nothing_and_rack_up_from_saved_state_is_fast() -> None:
+def test_rack_down_leaves_no_processes_and_rack_up_from_saved_state_is_fast() -> None:
     pids = processes()
     rack("down")
     assert nothing_left(pids)

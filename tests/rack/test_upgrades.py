@@ -62,7 +62,7 @@ def nodes(site: Bench) -> Bench:
 
 
 @pytest.mark.parametrize("name", ROUNDS)
-def test_upgrade_rehearsal_gives_the_expected_verdict_for_each_guest(
+def test_upgrade_test_on_restored_guests_fails_broken_upgrades_and_passes_working_upgrades(
     guests: Bench, name: str
 ) -> None:
     side, due = ROUNDS[name]

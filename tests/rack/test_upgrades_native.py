@@ -39,14 +39,14 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
 
 @pytest.mark.parametrize("side", ["bad", "good"])
 @pytest.mark.parametrize("name", GUEST_OF)
-def test_upgrade_rehearsal_gives_the_expected_verdict_for_a_single_package(
+def test_upgrade_rehearsal_fails_a_broken_package_and_passes_a_working_one(
     site: Bench, name: str, side: Side
 ) -> None:
     site.rehearse({GUEST_OF[name]: [name]}, side)
 
 
 @pytest.mark.parametrize("name", ROUNDS)
-def test_upgrade_rehearsal_gives_the_expected_verdicts_for_several_guests(
+def test_upgrade_test_of_several_guests_passes_harmless_upgrades_and_fails_breaking_ones(
     site: Bench, name: str
 ) -> None:
     side, due = ROUNDS[name]
@@ -86,7 +86,7 @@ def node(site: Bench) -> Bench:
 
 @pytest.mark.parametrize("side", ["bad", "good"])
 @pytest.mark.parametrize("name", ON_A_NODE)
-def test_verify_before_upgrade_gives_the_expected_verdict_for_each_kernel(
+def test_verify_before_upgrade_fails_a_broken_kernel_upgrade_and_passes_a_working_one(
     node: Bench, name: str, side: Side
 ) -> None:
     node.foresee(NODE.name, [name], side)

@@ -111,7 +111,7 @@ def of_a_login(keys: set[Key], host: str) -> set[Key]:
     }
 
 
-def test_verify_during_three_outages_ends_within_a_minute_as_unproven(
+def test_verify_is_unproven_within_a_minute_when_a_mount_a_host_and_an_api_are_all_down(
     told: tuple[Typed, Decided],
 ) -> None:
     done, found = told
@@ -121,7 +121,7 @@ def test_verify_during_three_outages_ends_within_a_minute_as_unproven(
     assert done.took_s < WHOLE_S
 
 
-def test_verify_names_each_of_three_simultaneous_outages(
+def test_verify_reports_a_hung_mount_a_frozen_host_and_a_blocked_api_as_unproven_in_one_run(
     told: tuple[Typed, Decided], healthy: Decided
 ) -> None:
     done, found = told

@@ -89,7 +89,7 @@ def test_k3s_stand_in_rejects_reads_without_quorum(three: Cluster) -> None:
     three.settles("k3s1", "k3s2", k3s3=False)
 
 
-def test_k3s_node_at_another_address_is_not_ready(three: Cluster) -> None:
+def test_k3s_node_restarted_with_a_different_ip_address_is_not_ready(three: Cluster) -> None:
     """Its node keeps the address at which its peers know it (k3s-io/k3s issue 2827)."""
     three.stop("k3s3")
     three.start("k3s3", **{"bind-address": "127.0.1.9"})
@@ -100,7 +100,7 @@ def test_k3s_node_at_another_address_is_not_ready(three: Cluster) -> None:
 
 
 @pytest.mark.parametrize("wrong", ["another address", "another CA"])
-def test_k3s_node_with_another_certificate_is_not_ready(
+def test_k3s_node_is_not_ready_when_its_certificate_has_the_wrong_address_or_ca(
     three: Cluster, wrong: str, tmp_path: Path
 ) -> None:
     three.stop("k3s3")
@@ -164,7 +164,7 @@ def alone(tmp_path: Path) -> Cluster:
     return Cluster(tmp_path, Authority.make(tmp_path), 6443)
 
 
-def test_k3s_stand_in_waits_a_limited_time_for_its_address(
+def test_k3s_stand_in_polls_until_its_ip_address_is_assigned_and_raises_on_timeout(
     alone: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "ADDRESS_POLL_S", 0.01)

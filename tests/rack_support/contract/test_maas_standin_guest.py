@@ -102,7 +102,9 @@ def forget(text: str, directory: Path) -> str:
 
 
 @needs_leases
-def test_cleaned_lease_file_matches_the_one_recorded_from_real_maas(tmp_path: Path) -> None:
+def test_lease_file_cleanup_removes_host_entries_and_keeps_leases_like_real_maas(
+    tmp_path: Path,
+) -> None:
     after = (CONTRACT / "dhcpd.leases.after-maas-clean").read_text()
     assert forget(LOG.read_text(), tmp_path) == after
     assert any(host.dynamic for host in read_leases(LOG.read_text()).hosts)
@@ -188,7 +190,9 @@ class TestStatus:
             ("", "-"),
         ],
     )
-    def test_maas_status_formats_the_start_time_of_a_service(self, since: str, said: str) -> None:
+    def test_maas_status_shows_service_start_time_as_yesterday_a_date_or_a_dash_if_unknown(
+        self, since: str, said: str
+    ) -> None:
         row = next(
             row
             for row in self.lines(named=UnitState("active", "running", since))
@@ -215,7 +219,7 @@ printf 'Id=%s\\nActiveState=active\\nSubState=running\\nStateChangeTimestamp=\\n
 """
 
 
-def test_unit_states_are_queried_in_one_call_and_a_failed_restart_gives_its_reason(
+def test_systemctl_wrapper_returns_unit_states_and_the_error_of_a_failed_restart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     program = tmp_path / "systemctl"

@@ -236,7 +236,7 @@ def test_image_import_allocates_holds_and_releases_its_share_of_memory(tmp_path:
     assert reports[-1] == {"done": True}
 
 
-def test_memory_ballast_reports_its_allocated_size() -> None:
+def test_simulated_memory_load_reports_allocated_bytes_and_ignores_a_negative_allocation() -> None:
     ballast = Ballast()
     ballast.allocate_more(10 * MIB)
     ballast.allocate_more(-5)

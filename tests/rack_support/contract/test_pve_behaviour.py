@@ -61,7 +61,9 @@ def test_stop_and_shutdown_of_a_stopped_guest_succeed(guest: SiteNode, api: Api)
     assert guest.runtime.order == []
 
 
-def test_a_shutdown_that_the_guest_ignores_fails(guest: SiteNode, api: Api) -> None:
+def test_shutdown_task_fails_with_a_timeout_when_the_guest_ignores_the_request(
+    guest: SiteNode, api: Api
+) -> None:
     guest.guest(100, VM, running=True)
     guest.runtime.deaf.add(100)
     assert api.task(f"{GUEST}/status/shutdown", timeout=1) == (

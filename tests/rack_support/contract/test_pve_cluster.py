@@ -195,7 +195,9 @@ def test_response_for_a_dead_node_has_the_same_keys_as_the_recorded_one(pair: Pa
     assert ours == recorded
 
 
-def test_guest_starts_and_configuration_writes_fail_without_quorum(pair: Pair) -> None:
+def test_starting_a_guest_and_writing_its_configuration_both_fail_without_quorum(
+    pair: Pair,
+) -> None:
     pair.members(online=False, quorate=False)
     guest = "/nodes/pve1/qemu/102"
     start = pair.api.call("POST", f"{guest}/status/start")

@@ -133,7 +133,7 @@ def test_pct_lists_containers_and_refuses_to_start_a_locked_or_missing_one(
     )
 
 
-def test_pvesm_reports_unmounted_and_disabled_storage_as_recorded(
+def test_pvesm_output_for_unmounted_and_disabled_storage_matches_real_proxmox(
     run: Run, site: SiteNode, recording: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     command = "pvesm status"

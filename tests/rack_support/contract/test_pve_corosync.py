@@ -103,7 +103,7 @@ def test_cluster_members_combine_the_corosync_configuration_with_quorum_state(
     assert not seen.quorate
 
 
-async def test_quorum_monitor_reports_each_update_and_no_quorum_when_it_exits(
+async def test_quorum_monitor_reports_each_update_and_then_no_quorum_when_its_subprocess_exits(
     tmp_path: Path,
 ) -> None:
     tables = tmp_path / "tables"

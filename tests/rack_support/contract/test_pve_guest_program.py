@@ -47,7 +47,7 @@ def test_guest_start_returns_once_the_guest_is_running(tmp_path: Path) -> None:
     assert (tmp_path / "calls").read_text().splitlines().count("status") > 1
 
 
-def test_start_of_a_guest_that_dies_at_once_fails(
+def test_guest_start_raises_an_error_when_the_guest_process_exits_immediately(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runtime, "START_TIMEOUT_S", 1)
@@ -57,7 +57,9 @@ def test_start_of_a_guest_that_dies_at_once_fails(
         _program(tmp_path, start="echo no disk >&2; exit 1").start(100)
 
 
-def test_guest_runtime_returns_agent_shutdown_interface_and_stop_results(tmp_path: Path) -> None:
+def test_guest_control_program_wrapper_returns_command_results_and_raises_on_a_failed_stop(
+    tmp_path: Path,
+) -> None:
     program = _program(tmp_path)
     assert program.agent_answers(100)
     assert not program.shutdown(100, 5)

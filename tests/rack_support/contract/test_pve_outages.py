@@ -161,7 +161,9 @@ def test_disabled_storage_is_inactive_and_its_guest_cannot_start(
     assert [entry["storage"] for entry in enabled] == ["local"]
 
 
-def test_killed_guest_is_shown_as_stopped_without_a_task(guest: SiteNode, api: Api) -> None:
+def test_killed_guest_is_shown_as_stopped_and_adds_no_entry_to_the_proxmox_task_list(
+    guest: SiteNode, api: Api
+) -> None:
     assert api.task(f"{GUEST}/status/start") == "OK"
     before = api.data("GET", "/nodes/pve1/tasks")
     guest.runtime.started_at.clear()

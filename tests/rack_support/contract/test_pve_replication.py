@@ -82,7 +82,9 @@ def _is(file: Path, content: str | None) -> bool:
     return (file.read_text() if file.exists() else None) == content
 
 
-def test_cluster_writes_and_deletions_replicate_within_the_time_limit(cluster: Cluster) -> None:
+def test_file_writes_and_deletions_replicate_between_cluster_nodes_in_both_directions(
+    cluster: Cluster,
+) -> None:
     for node in cluster:
         node.look_s = LOOK_S
     _start(cluster)

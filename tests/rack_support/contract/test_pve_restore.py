@@ -130,7 +130,7 @@ def test_restore_of_a_truncated_backup_fails_and_leaves_an_empty_vm(
     assert images(site) == []
 
 
-def test_qm_destroy_removes_its_unreferenced_disks_and_respects_protection(
+def test_qm_destroy_removes_unreferenced_disks_of_the_vm_and_refuses_a_protected_vm(
     run: Run, site: SiteNode
 ) -> None:
     site.guest(9000, EMPTY)

@@ -38,7 +38,7 @@ def test_proxmox_stand_in_commands_import_no_slow_modules(machine: Path, program
     assert not set(HEAVY) & set(python(machine, code).split())
 
 
-def test_first_stage_of_the_cluster_file_system_imports_no_slow_modules(machine: Path) -> None:
+def test_importing_the_replication_daemon_loads_no_heavy_modules(machine: Path) -> None:
     code = "import sys, pve.replication.daemon; print(*sys.modules)"
     assert not set(HEAVY) & set(python(machine, code).split())
 

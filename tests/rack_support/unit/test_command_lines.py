@@ -70,7 +70,7 @@ def outside(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(enter, "nsenter_prefix", list)
 
 
-def test_ssh_waits_longer_for_the_machines_of_a_slow_computer(
+def test_ssh_timeouts_are_multiplied_by_the_slowness_factor_of_the_rack_host(
     outside: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     found = []
@@ -104,7 +104,7 @@ def test_command_for_a_guest_reaches_its_shell_unchanged() -> None:
     assert line.endswith("""sh -c 'echo '"'"'a b'"'"' && exit 3'""")
 
 
-def test_machine_that_was_created_on_a_busy_computer_has_one_cpu(tmp_path):
+def test_qemu_gets_one_cpu_instead_of_two_when_the_single_cpu_marker_file_exists(tmp_path):
     boot = Boot(Image(Path("/image")), Home(tmp_path), "1234", kvm=False)
     assert "-smp 2 " in " ".join(command_line(PVE.machine("pve1"), boot))
     boot.home.single_cpu_marker.touch()

@@ -27,7 +27,9 @@ def test_inventory_declares_the_machines_and_guests_of_the_topology():
 
 
 @pytest.mark.parametrize(("topology", "votes", "servers"), [(DEMO, 1, 1), (PVE, 3, 2)])
-def test_single_node_has_no_quorum_device_and_no_second_name_server(topology, votes, servers):
+def test_single_node_topology_configures_no_quorum_device_and_only_one_name_server(
+    topology, votes, servers
+):
     assert corosync.total_votes(topology) == votes
     assert ("device {" in corosync.render_corosync_conf(topology)) is (votes > 1)
     assert dns.render_forward_zone(topology).count(" NS ") == servers
@@ -53,7 +55,9 @@ def test_planted_defect_counts_as_detected_only_by_a_failure_that_names_it(
     assert DEFECTS["nas-client"].is_detected_by([judgement]) is is_detected
 
 
-def test_demo_in_a_container_simulates_the_drills_and_is_unproven(tmp_path, monkeypatch, capfd):
+def test_demo_without_cap_sys_admin_runs_simulated_drills_and_exits_as_unproven(
+    tmp_path, monkeypatch, capfd
+):
     (tmp_path / "status").write_text("CapBnd:\t00000000a80425fb\n")
     monkeypatch.setattr(host, "PROCESS", tmp_path / "status")
     monkeypatch.chdir(tmp_path)

@@ -84,7 +84,11 @@ def test_broken_unit_aborts_rack_startup_and_shows_its_journal(machine, home, tm
     assert starts(tmp_path) == 2
 
 
-def test_failed_mount_is_not_retried_while_the_nas_boots(machine, home, tmp_path):  # noqa: F811
+def test_rack_startup_retries_a_failed_nfs_mount_only_after_the_nas_is_ready(
+    machine,
+    home,  # noqa: F811
+    tmp_path,
+):
     machine("[ ! -s nas ] && rm failed")
     (tmp_path / "nas").write_text("\n" * 4)
     readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)

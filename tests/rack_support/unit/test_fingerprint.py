@@ -86,7 +86,7 @@ def append(root: Path, name: str, text: str = "x") -> None:
         ("var/cache/bind/zone", "other", "zone"),
     ],
 )
-def test_host_fingerprint_reports_a_change_only_in_its_own_category(
+def test_file_change_alters_only_the_host_fingerprint_section_that_covers_the_file(
     root: Path, name: str, text: str, kind: str
 ) -> None:
     before = lines(root)

@@ -145,7 +145,7 @@ def test_denied_sudo_is_reported(programs: Path, monkeypatch: pytest.MonkeyPatch
         ("000001ffffffffff", None),
     ],
 )
-def test_missing_capabilities_are_reported_as_preventing_the_rack(
+def test_rack_prerequisite_check_reports_missing_cap_sys_admin_and_cap_net_admin(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rights: str, said: str | None
 ) -> None:
     status = tmp_path / "status"

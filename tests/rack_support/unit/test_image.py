@@ -96,7 +96,7 @@ def test_package_list_parser_ignores_comments(tmp_path: Path) -> None:
         ("", []),
     ],
 )
-def test_the_hosts_own_debian_mirror_is_used(
+def test_rack_image_build_reuses_the_hosts_apt_mirror_only_if_it_is_a_main_debian_mirror(
     programs: Path, targets: str, mirror: list[str]
 ) -> None:
     program(programs, "apt-get", f"echo '{targets}'")

@@ -82,7 +82,7 @@ def test_slowness_factor_is_measured_from_the_cpu_time_of_an_emulated_boot(
     assert 1.5 < slowness(tmp_path) < 6, "what was measured since the host booted is kept"
 
 
-def test_cpu_contention_increases_the_slowness_factor(
+def test_cpu_contention_increases_the_timeout_multiplier(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)
@@ -100,7 +100,7 @@ def test_slowness_environment_variable_overrides_the_measurement(
     assert slowness(tmp_path) == 3.5
 
 
-def test_failed_test_boot_gives_the_slowness_factor_of_its_timeout(
+def test_slowness_factor_is_derived_from_the_timeout_when_the_qemu_benchmark_fails(
     virtual: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("BLACKSTART_SLOWNESS", raising=False)

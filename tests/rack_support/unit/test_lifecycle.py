@@ -140,7 +140,9 @@ def test_rack_up_resumes_waiting_for_a_rack_whose_start_timed_out(
     assert after.home_directory().saved_state_marker.exists()
 
 
-def test_reset_of_another_clones_rack_is_refused(controller: Process) -> None:
+def test_reset_is_refused_when_the_rack_was_started_from_another_git_checkout(
+    controller: Process,
+) -> None:
     running(controller)
     with pytest.raises(HostError, match="/other"):
         lifecycle.reset(SMALL, Phases(Console(quiet=True)))

@@ -99,7 +99,7 @@ def test_rack_startup_shows_why_a_guest_is_off_and_aborts_if_it_stays_off(
     assert said[-1].endswith("; inner on one is off: No such device")
 
 
-def test_rack_startup_waits_for_a_stopped_guest_while_another_machine_is_still_down(
+def test_rack_startup_does_not_abort_on_a_stopped_guest_while_another_machine_is_still_down(
     programs: Path, home: Home, rack: Rack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its disk may be on the NAS, which comes later."""

@@ -43,7 +43,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
         ("", "one refuses the ssh login", "rack ssh one"),
     ],
 )
-def test_unresponsive_guest_is_diagnosed_from_the_output_of_its_host(
+def test_unresponsive_guest_is_reported_as_off_booting_or_running_by_querying_its_hypervisor(
     programs: Path, home: Home, answer: str, told: str, look: str
 ) -> None:
     program(programs, "ssh", f"printf '{answer}'")
@@ -63,7 +63,7 @@ def test_unresponsive_machine_is_diagnosed_from_its_last_console_line(
     assert reason.look == f"tail -n 50 {log}"
 
 
-def test_suggested_diagnostic_command_works_as_printed(
+def test_command_suggested_for_an_unreachable_guest_runs_journalctl_on_its_hypervisor(
     programs: Path, home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Typed again, it reaches the machine with every word, options too."""

@@ -78,7 +78,7 @@ def test_damaged_rack_state_file_is_treated_as_missing(runtime: Path, content: s
     assert record.read() is None
 
 
-def test_recorded_machine_processes_are_loaded_again(
+def test_machine_processes_are_read_from_pid_files_and_corrupt_files_are_skipped(
     child: subprocess.Popen[bytes], runtime: Path
 ) -> None:
     runtime.mkdir()

@@ -128,7 +128,7 @@ def test_both_nodes_start_from_the_same_cluster_configuration(composed: Path) ->
     assert {"storage.cfg", "jobs.cfg", "user.cfg", "corosync.conf"} <= first.keys()
 
 
-def test_no_backup_timer_fires_within_the_lifetime_of_a_saved_rack(composed: Path) -> None:
+def test_no_backup_timer_is_due_before_the_test_rack_snapshot_expires(composed: Path) -> None:
     today = datetime.now(UTC).date()
     soon = {(today + timedelta(days=days)).day for days in range(int(SAVED_FOR_S / 86400) + 2)}
     for node in corosync.nodes(PVE):
@@ -290,7 +290,9 @@ def test_generating_a_seed_twice_in_one_directory_is_rejected(
         seed.compose(PVE, PVE.machine("nas1"), secrets, composed / "nas1")
 
 
-def test_unknown_seed_file_tree_is_an_error(tmp_path: Path) -> None:
+def test_copying_the_packaged_files_of_an_unknown_role_raises_file_not_found(
+    tmp_path: Path,
+) -> None:
     with pytest.raises(FileNotFoundError):
         files.copy_packaged_tree("no-such-role", tmp_path)
 

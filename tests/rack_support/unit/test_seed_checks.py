@@ -83,7 +83,7 @@ def cards(machine: Machine) -> tuple[Card, ...]:
 
 @pytest.mark.parametrize("check", WRITTEN)
 @pytest.mark.parametrize("name", MACHINES)
-def test_seeded_host_configuration_passes_the_checks(
+def test_generated_config_of_each_rack_host_passes_the_static_boot_checks(
     name: str, check: str, composed: dict[str, HostBootFacts]
 ) -> None:
     rack = RACK

@@ -47,7 +47,7 @@ def answering(code: int, stdout: str = "", stderr: str = "") -> Answer:
     return run  # type: ignore[return-value]
 
 
-def test_rack_status_and_incident_replay_use_the_same_machine_for_the_drift_marker() -> None:
+def test_rack_topology_and_inventory_list_the_same_machine_last() -> None:
     assert PVE.machines[-1].name == [*RACK.nodes][-1]
 
 
@@ -66,7 +66,7 @@ def test_rack_status_is_unhealthy_and_names_an_applied_misconfiguration(
     assert found.exit_code == 1
 
 
-def test_rack_status_is_healthy_without_an_applied_misconfiguration(
+def test_rack_status_is_healthy_when_no_misconfiguration_has_been_injected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(ssh, "run", answering(0))
@@ -87,7 +87,7 @@ def too_late(*_: object, **__: object) -> subprocess.CompletedProcess[str]:
         ("Off", answering(0), "the rack is ready, and the power state of nas1 is Off"),
     ],
 )
-def test_rack_status_reports_an_unreadable_drift_marker(
+def test_rack_status_reports_why_the_check_for_injected_misconfigurations_could_not_run(
     monkeypatch: pytest.MonkeyPatch, power: str, answer: Answer, said: str
 ) -> None:
     monkeypatch.setattr(ssh, "run", answer)
@@ -98,7 +98,9 @@ def test_rack_status_reports_an_unreadable_drift_marker(
     assert now.as_json()["drift"] is None
 
 
-def test_rack_status_reports_starts_that_were_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rack_status_reports_the_number_of_start_retries_of_each_guest(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(ssh, "run", answering(0))
     now = status.add_machine_details(ready())
     assert now.as_json()["repeated_starts"] == {"maas": 2, "k3s1": 1}

@@ -74,7 +74,7 @@ def test_discover_suggests_an_entry_for_an_agentless_vm_without_an_address_and_d
     assert (web.vmid, web.mac, web.agent) == (100, MAC, False)
 
 
-def test_configured_agent_that_does_not_respond_is_a_warning(monkeypatch):
+def test_discover_warns_when_a_configured_qemu_guest_agent_does_not_respond(monkeypatch):
     result = discover(monkeypatch, node_with_vm(LOST, agent="1"))
     assert "check that its guest agent runs" in result.stderr
     assert complete_entry(result.stdout).agent
@@ -86,7 +86,7 @@ def test_discover_suggests_an_entry_for_a_libvirt_domain_without_an_address(tmp_
     assert (web.node, web.agent) == ("kvm1", False)
 
 
-def test_vm_with_an_unused_agent_channel_is_declared_without_an_agent(tmp_path):
+def test_discover_writes_agent_false_for_a_vm_whose_qemu_guest_agent_is_not_connected(tmp_path):
     silent = "error: Guest agent is not responding: QEMU guest agent is not connected"
     written = text(survey_domains(virsh(tmp_path, {"qemu-agent-command.error": silent}), "kvm1"))
     assert not parse(written, "written").guests["web"].agent

@@ -204,7 +204,7 @@ def test_discover_identifies_services_by_systemd_unit_and_port(units, ports, exp
     assert parse(discovered("\n".join(lines)), "written").nodes["box"].runs == expected
 
 
-def test_comparison_names_a_service_that_the_inventory_lacks():
+def test_discover_diff_lists_a_discovered_service_that_is_missing_from_the_inventory():
     found, declared = (parse(discovered(it), "site") for it in ("docker.service loaded", ""))
     assert "#   box: runs: [docker]" in render_comparison(found, declared, "site.yaml")
     assert "#   box: runs: [docker]" not in render_comparison(found, found, "site.yaml")
@@ -470,7 +470,7 @@ def test_maas_machine_that_was_not_read_over_ssh_is_declared_without_a_login() -
     assert [*parse(render_maas_inventory(nothing, "today", read), "written").nodes] == ["other"]
 
 
-def test_file_server_known_only_from_its_clients_is_declared_as_a_nas_without_a_login(
+def test_discover_adds_an_nfs_server_seen_only_in_client_mounts_as_a_nas_without_ssh(
     tmp_path: Path,
 ) -> None:
     """Unless it was to be read, and did not answer: its owner then has a login there."""
@@ -489,7 +489,7 @@ def test_file_server_known_only_from_its_clients_is_declared_as_a_nas_without_a_
     assert f"#   nas1:\n#     address: {TWO}\n" in tried.stdout
 
 
-def test_nas_with_an_sftp_only_login_keeps_its_given_name(tmp_path: Path) -> None:
+def test_discover_names_an_sftp_only_nas_after_its_ansible_inventory_entry(tmp_path: Path) -> None:
     """It is read by nothing but its clients, also where guests of libvirt are not known."""
     client = plain("a", ONE, kinds="libvirt")
     client["mounted"] += f"\n{TWO}:/srv /mnt/srv nfs4 rw 0 0"

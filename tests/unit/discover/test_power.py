@@ -57,7 +57,9 @@ def test_discover_writes_the_nut_primary_and_its_secondaries() -> None:
     assert power.PASSWORD not in text
 
 
-def test_nut_server_that_was_not_read_is_declared_by_its_address() -> None:
+def test_discover_adds_the_ups_of_an_unscanned_nut_server_by_ip_but_not_by_unknown_hostname() -> (
+    None
+):
     text = text_of(
         host("pve1", 11, "ups@192.0.2.99 1 u x slave"), host("pve2", 12, "b@box 1 u x slave")
     )
@@ -84,7 +86,9 @@ def test_discover_compare_reports_ups_differences_in_both_directions() -> None:
     )
 
 
-def test_discover_merge_adds_a_ups_unless_the_ups_key_already_declares_it() -> None:
+def test_discover_merge_adds_a_ups_only_if_the_inventory_does_not_already_declare_that_ups() -> (
+    None
+):
     before = text_of(host("nas1", 20), host("pve1", 11), host("pve2", 12))
     found = parse(rack(), "found")
     assert supplies(

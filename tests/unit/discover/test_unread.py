@@ -56,7 +56,7 @@ def test_complete_guest_list_gives_no_warning(discover, tmp_path):
 
 
 @pytest.mark.parametrize(("patience", "error"), [(1, "no answer within 1 s"), (30, None)])
-def test_patience_setting_extends_the_timeout_of_a_discovery_command(tmp_path, patience, error):
+def test_timeout_multiplier_lets_a_slow_discovery_command_finish(tmp_path, patience, error):
     section = shell_section("slow", 1, "sleep 1.5")
     answers = run(virsh(tmp_path), "kvm1", [section], timeout_s=20, patience=patience)
     assert answers["slow"].error == error

@@ -86,7 +86,7 @@ def test_drill_is_unproven_and_leaves_no_fault_active_when_a_chained_guest_reboo
     assert not one.open()
 
 
-def test_crash_while_confirming_the_revert_of_one_fault_does_not_block_the_other_fault(
+def test_exception_while_confirming_one_revert_leaves_only_that_fault_marked_as_unreverted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(self: object, site: object, plan: object) -> object:
@@ -105,7 +105,7 @@ def test_crash_while_confirming_the_revert_of_one_fault_does_not_block_the_other
     ]
 
 
-def test_chained_lease_renewal_is_not_injected_when_the_dhcp_server_cannot_be_probed(
+def test_follow_up_lease_renewal_fault_is_skipped_when_the_dhcp_server_cannot_be_probed(
     tmp_path: Path,
 ) -> None:
     one = harness(tmp_path, Lies(blind=frozenset({"dhcp/lan"})))

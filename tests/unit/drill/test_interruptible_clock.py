@@ -55,7 +55,9 @@ def test_drill_aborts_when_a_redundant_group_is_down_longer_than_its_grace_perio
     assert cut.harm
 
 
-def test_drill_aborts_without_reporting_an_outage_when_a_redundant_group_is_unprobed() -> None:
+def test_drill_aborts_without_reporting_an_outage_when_a_redundant_dns_server_is_not_probed() -> (
+    None
+):
     clock = SimulatedClock(Lies())
     condition = must_stay_up(Answering(unasked=frozenset({"dns/dns2"})), clock)
     condition()

@@ -97,7 +97,7 @@ def test_drill_is_unproven_if_no_invariant_returns_a_result(invariants, first):
     assert (drill.judged, STEP in drill.steps) == ([first, UNCHANGED], False)
 
 
-def test_drill_journal_lists_host_state_regressions_with_the_other_differences():
+def test_drill_journal_lists_each_host_state_regression_and_whether_it_is_allowlisted():
     drill, tolerate = Drill(), (entry("hosts/nas/ports/81"),)
     inventory = site().model_copy(update={"tolerate": tolerate})
     drill.evaluator.judge([OWN], good(inventory=inventory), {"nas": HostRecord(WELL, BROKEN)})

@@ -268,7 +268,9 @@ def test_recover_command_closes_its_journal_only_if_it_could_open_it(
     assert (len(closed), bool(journal.lost)) == (closes, not closes)
 
 
-def test_scan_for_leftover_timers_gets_one_timeout_for_each_batch_of_hosts(harness, monkeypatch):
+def test_timeout_of_the_scan_for_leftover_revert_timers_scales_with_hosts_per_worker(
+    harness, monkeypatch
+):
     calls = []
     monkeypatch.setattr(recover, "WORKERS", 1)
     monkeypatch.setattr(
@@ -280,7 +282,7 @@ def test_scan_for_leftover_timers_gets_one_timeout_for_each_batch_of_hosts(harne
 
 
 @pytest.mark.parametrize(("user", "is_reverted"), [(0, True), (4000, True), (4001, False)])
-def test_recover_command_reverts_only_faults_recorded_by_root_the_caller_or_the_owner(
+def test_recover_reverts_faults_recorded_by_root_or_the_current_user_but_not_an_untrusted_user(
     harness, monkeypatch, user, is_reverted
 ):
     broken(harness, "nas-block", "one")

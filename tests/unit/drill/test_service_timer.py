@@ -37,7 +37,7 @@ class WarmingHost(Host):
     [(1, [15, 17, 19, 21, 23], (21, 23)), (60, [], (12, 12))],
     ids=["quick host", "slow host"],
 )
-def test_fast_host_is_polled_during_the_stability_period_to_time_service_recovery(
+def test_host_state_is_polled_to_time_service_recovery_only_if_the_baseline_read_was_fast(
     baseline_s, early_reads, bounds
 ):
     box = WarmingHost(baseline_s)

@@ -44,7 +44,7 @@ def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_requir
     assert 5.0 <= site.clock.monotonic() - back_at <= 5.1
 
 
-def test_request_that_fails_after_the_wait_began_restarts_the_hold_time():
+def test_recovery_wait_is_extended_when_an_in_flight_probe_request_fails():
     clock, hold_s, dropped = SystemClock(), 0.1, threading.Event()
 
     async def drop_one_request():

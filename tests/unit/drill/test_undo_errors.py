@@ -56,7 +56,7 @@ class Site:
         (TimedOut("slow"), TimedOut("slow"), Unreachable, True),
     ],
 )
-def test_failed_undo_action_skips_only_later_actions_of_an_unreachable_host(
+def test_undo_failure_skips_the_remaining_actions_on_a_host_only_if_the_host_is_unreachable(
     first, others, error, is_skipped
 ):
     site = Site(lambda host, it: OK if host == "box" else first if it == UNIT.command() else others)
@@ -80,7 +80,7 @@ def test_undo_runs_on_the_target_unless_the_plan_names_another_host(declared, ho
         (FAILS, OK, START_BOUND_S, "not confirmed..."),
     ],
 )
-def test_wait_for_an_undo_is_extended_only_while_the_undo_is_in_progress(
+def test_fault_revert_gets_a_longer_timeout_only_while_the_systemd_unit_is_still_starting(
     proof, under_way, waited_s, detail
 ):
     site = Site(lambda _, it: {UNIT.proof(): proof, UNIT.under_way(): under_way}.get(it, OK))
@@ -150,7 +150,7 @@ def test_auto_revert_timer_is_rejected_without_an_undo_action_for_the_same_host(
         (CommandResult(74, "", "full"), DriverError, "renewed: full"),
     ],
 )
-def test_failed_renewal_of_the_auto_revert_timer_raises_rejected_only_if_it_has_fired(
+def test_failed_auto_revert_timer_renewal_raises_a_distinct_error_if_the_timer_already_fired(
     result, error, text
 ):
     with pytest.raises(DriverError, match=text) as caught:
@@ -158,7 +158,7 @@ def test_failed_renewal_of_the_auto_revert_timer_raises_rejected_only_if_it_has_
     assert caught.type is error
 
 
-def test_failed_listing_of_auto_revert_timer_files_raises_rejected():
+def test_listing_auto_revert_timer_files_raises_an_error_when_the_remote_command_fails():
     with pytest.raises(Rejected, match="could not check"):
         DeadMen(Site(lambda *_: FAILS)).traces("a1")
 
@@ -176,7 +176,9 @@ def test_auto_revert_timer_id_that_is_unsafe_in_a_file_path_is_rejected():
         ([True, False], 13, Ending("because the renewals failed...")),
     ],
 )
-def test_auto_revert_timer_counts_as_fired_once_the_lease_has_expired(hangs, silent_s, trouble):
+def test_auto_revert_timer_is_assumed_to_have_fired_when_not_renewed_within_its_timeout(
+    hangs, silent_s, trouble
+):
     site = Site()
     site.sleep(100)
     renewal = Renewal(DeadMen(site), DEADMAN, site, iter(hangs).__next__)

@@ -51,7 +51,7 @@ def only(*returns):
 
 
 @pytest.mark.parametrize("journal", [one_slow_boot, one_slow_shutdown])
-def test_downtime_forecast_with_too_wide_a_range_is_shown_as_unknown_and_not_scored(journal):
+def test_too_wide_downtime_forecast_is_shown_as_unknown_and_excluded_from_accuracy_scoring(journal):
     known = sources(pve1=journal())
     made = forecast(known, REBOOT)
     node = next(it for it in made.returns if it.subject == "node/pve1")
@@ -63,7 +63,7 @@ def test_downtime_forecast_with_too_wide_a_range_is_shown_as_unknown_and_not_sco
     assert longest_chain(known, REBOOT) is None
 
 
-def test_forecast_shows_only_the_last_recovery_time_when_past_drills_vary_widely():
+def test_forecast_quotes_the_latest_drill_instead_of_a_range_when_recovery_times_vary_widely():
     drills = [drill(GUEST_STOP, took=lambda it: it * 100), drill(GUEST_STOP)]
     guest = next(it for it in forecast(sources(drills=drills), GUEST_STOP).returns)
     assert (guest.back, guest.source) == (None, "recovery took 16s in the last drill")
@@ -72,7 +72,7 @@ def test_forecast_shows_only_the_last_recovery_time_when_past_drills_vary_widely
 @pytest.mark.parametrize(
     ("lower_s", "upper_s", "counted"), [(36, 2813, 0), (0, 12660, 0), (2, 240, 1), (900, 2400, 1)]
 )
-def test_saved_forecast_counts_towards_accuracy_only_if_its_range_was_narrow_enough(
+def test_forecast_with_a_very_wide_interval_is_excluded_from_accuracy_statistics(
     lower_s, upper_s, counted
 ):
     back = Interval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)

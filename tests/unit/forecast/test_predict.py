@@ -47,7 +47,7 @@ def measuring(past, **seen):
 # --- Sources.
 
 
-def test_unmeasured_service_shows_its_recovery_time_limit_instead_of_a_forecast():
+def test_service_without_timing_data_shows_its_recovery_timeout_instead_of_a_forecast():
     web = returns(sources(), REBOOT)["service/app2"]
     assert (web.basis, web.back, web.budget_s) == (Basis.BUDGET, None, 300)
     assert web.not_before_s >= 30, "maas has up=30"
@@ -246,7 +246,7 @@ def test_one_unusually_slow_drill_widens_the_forecast_range_until_the_next_norma
     assert not holds(later, REBOOT, took=slow)
 
 
-def test_two_slow_reboots_shift_the_reboot_forecast_and_one_widens_the_power_cut_forecast():
+def test_two_slow_reboots_in_a_row_move_the_forecast_range_to_the_slower_time():
     usual, odd = [drill(REBOOT), drill(POWER_CUT)] * 4, drill(REBOOT, took=slow)
     assert not holds(sources(drills=usual), POWER_CUT, took=slow)
     assert holds(sources(drills=[*usual, odd]), POWER_CUT, took=slow)
@@ -264,7 +264,7 @@ def test_one_slow_guest_start_barely_affects_the_node_reboot_forecast():
     assert holds(odd, GUEST_STOP, took=slow)
 
 
-def test_forecast_of_a_rarely_tested_operation_uses_the_variance_of_other_operations():
+def test_forecast_interval_for_a_fault_with_few_drills_uses_the_variance_of_other_drills():
     def width(paces, reboots):
         stops = [drill(GUEST_STOP, took=lambda it, pace=pace: it * pace) for pace in paces]
         back = returns(sources(drills=stops + [drill(REBOOT)] * reboots), REBOOT)["dns/maas"].back
@@ -276,7 +276,7 @@ def test_forecast_of_a_rarely_tested_operation_uses_the_variance_of_other_operat
     assert width(restless, 8) < 0.15
 
 
-def test_variance_of_past_boots_sets_the_forecast_width_until_drills_outweigh_it():
+def test_forecast_range_widens_with_boot_time_variance_and_narrows_with_consistent_drills():
     def width_s(*changes, drills=1):
         past = journal_of_pve1()
         boots = (it.model_copy(update=new) for it, new in zip(past.boots, changes, strict=True))
@@ -296,7 +296,7 @@ def test_forecast_range_allows_a_guest_to_start_faster_alone_than_in_a_cold_star
     assert holds(sources(drills=[drill(COLD_START)]), GUEST_STOP, took=lambda it: it / 4)
 
 
-def test_forecast_range_allows_a_node_to_boot_faster_alone_than_in_a_cold_start():
+def test_forecast_range_covers_a_faster_boot_after_a_single_node_outage_than_a_site_outage():
     alone, together = (sources(drills=[drill(it)] * 3) for it in (POWER_CUT, COLD_START))
     assert holds(together, POWER_CUT, took=lambda it: it * 0.6)
     assert not holds(together, POWER_CUT, took=lambda it: it / 0.6)
@@ -440,7 +440,7 @@ def test_measured_recovery_is_rated_early_late_or_within_the_forecast_range(
     ("missed", "drills", "alarm"),
     [(1, 1, False), (1, 10, False), (2, 10, False), (4, 20, False), (3, 4, True), (7, 20, True)],
 )
-def test_warning_about_too_narrow_forecasts_counts_missed_drills_not_missed_services(
+def test_narrow_interval_warning_counts_wrong_forecasts_per_drill_not_per_service(
     missed, drills, alarm
 ):
     made = forecast(sources(drills=[drill(REBOOT)] * 5), REBOOT)

@@ -239,7 +239,9 @@ def task(kind: str, vmid: int, begun_s: float, done_s: float) -> str:
     return f"{int(DAY + begun_s):08X}:{kind}:{vmid}: {int(DAY + done_s):08X}"
 
 
-def test_proxmox_guest_start_and_stop_times_come_from_units_and_tasks() -> None:
+def test_guest_start_and_stop_times_are_read_from_the_systemd_journal_and_proxmox_task_log() -> (
+    None
+):
     journal = Journal().say(22, STARTED, "100.scope").say(30, STARTED, "pve-container@120.service")
     journal.say(35, STARTED, "777.scope").say(HOUR - 100, STARTED, "778.scope")
     journal.end().say(HOUR + 12, EXITED, "100.scope")

@@ -80,7 +80,7 @@ def test_full_forecast_prints_all_services_boot_steps_and_undo_commands() -> Non
         ),
     ],
 )
-def test_forecast_headline_does_not_count_services_without_a_time_range_as_expected_back(
+def test_forecast_headline_counts_services_without_an_estimate_separately_from_recovering_ones(
     given: Expectation, headline: str
 ) -> None:
     assert forecast.headline(given) == headline

@@ -29,6 +29,6 @@ def test_observed_reboot_adds_the_time_of_the_slowest_service_to_the_host_foreca
     assert with_observed_services(probed, nginx_back(47, None)) == probed
 
 
-def test_observed_reboot_does_not_replace_a_forecast_from_drills():
+def test_service_forecast_from_drills_is_not_overridden_by_timings_of_an_ordinary_reboot():
     drilled = forecast(sources(drills=[timed_drill()]), REBOOT)
     assert with_observed_services(drilled, nginx_back(47, 47)) == drilled

@@ -96,7 +96,7 @@ def test_boot_of_a_host_that_is_not_a_hypervisor_also_depends_on_its_nfs_mounts(
     assert link(graph, "mount/nas1:/mnt/nas/vms", "boot/nas1").kind is LinkKind.NEEDS
 
 
-def test_noauto_mount_is_not_a_boot_dependency_and_its_start_is_reported_as_unknown() -> None:
+def test_noauto_mount_does_not_block_boot_and_is_listed_as_unknown_in_the_boot_graph() -> None:
     graph = sites.graph(with_fstab(inputs(), pve1=fstab("noauto")))
     assert not linked(graph, "mount/pve1-vms", "boot/pve1")
     assert [gap.part for gap in graph.unknown] == ["mount/pve1-vms"]

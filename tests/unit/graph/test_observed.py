@@ -27,7 +27,7 @@ def analyse(observed):
     return analyse_boot_graph(boot_graph(GIVEN, observed), GIVEN.inventory)
 
 
-def test_each_service_dependency_is_labelled_ordered_unordered_or_tested():
+def test_boot_analysis_shows_whether_each_dependency_has_a_start_order_or_was_race_tested():
     lines = outlook_lines(analyse(OBSERVED), None)
     assert [(label, text.partition(" (")[0]) for label, text, _ in lines if " uses " in text] == [
         ("unordered", "app on pve1 uses wg-quick@wg0"),
@@ -37,7 +37,7 @@ def test_each_service_dependency_is_labelled_ordered_unordered_or_tested():
     ]
 
 
-def test_unordered_service_dependency_does_not_change_the_boot_prediction():
+def test_adding_observed_service_dependencies_does_not_change_the_boot_prediction():
     plain, observed = analyse(None), analyse(OBSERVED)
     assert observed.verdict is Verdict.PASS
     assert (observed.path, observed.failures) == (plain.path, plain.failures)
@@ -49,7 +49,7 @@ def test_dependency_order_is_unknown_if_the_systemd_ordering_was_not_read():
     assert {link.order for link in graph.uses} == {"unknown"}
 
 
-def test_unresolved_boot_race_fails_the_boot_analysis_unless_accepted():
+def test_boot_race_fails_the_boot_analysis_unless_covered_by_a_risk_acceptance():
     assert analyse(replace(OBSERVED, races=RACES)).verdict is Verdict.FAIL
     assert analyse(replace(OBSERVED, races=RACES, accepted=RACES)).verdict is Verdict.PASS
 

@@ -63,7 +63,9 @@ def test_boot_prediction_uses_reboot_timings_where_cold_start_timings_are_missin
     assert (found.own["guest/maas"].drill, found.own["guest/maas"].seconds) == ("reboot", 30.0)
 
 
-def test_service_measured_up_before_its_dependency_gets_a_startup_time_of_zero() -> None:
+def test_predicted_startup_duration_is_zero_for_a_service_that_was_up_before_its_dependency() -> (
+    None
+):
     assert prediction(inputs(3), cold={**COLD, "dns/maas": 69.0}).own["dns/maas"].seconds == 0.0
 
 

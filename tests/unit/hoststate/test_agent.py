@@ -150,7 +150,9 @@ def test_symlinks_below_an_automount_point_are_not_followed(tmp_path):
 
 
 @pytest.mark.parametrize(("work", "workers"), [("sum(range(10**7))", 1), ("time.sleep(2)", 2)])
-def test_agent_adds_a_worker_for_a_job_that_waits_but_not_for_one_that_computes(work, workers):
+def test_agent_starts_a_second_worker_process_for_sleeping_jobs_but_not_for_cpu_bound_jobs(
+    work, workers
+):
     jobs = 'sys.modules["blackstart.hoststate.agent.jobs"]'
     job = f'lambda: {{"work": {work}, "pid": __import__("os").getpid()}}'
     call = f'{jobs}.run_jobs(dict.fromkeys("ab", {job}), 60)'
@@ -197,7 +199,9 @@ def test_http_probing_stops_after_two_requests_when_a_service_starts_returning_4
 
 
 @pytest.mark.parametrize(("port", "count"), [(81, 0), (82, 1)])
-def test_http_503_is_not_a_regression_on_an_nginx_site_with_a_low_rate_limit(tmp_path, port, count):
+def test_http_503_is_not_a_regression_on_an_nginx_site_limited_to_one_request_per_minute(
+    tmp_path, port, count
+):
     file = tmp_path / "nginx.conf"
     file.write_text(
         "http { limit_req_zone $a zone=slow:1m rate=1r/m; server { listen 82; }"
@@ -296,6 +300,6 @@ def test_smb_nfs_and_mqtt_probes_tell_an_accepted_connection_from_a_denied_one(
         ("8:17 / / rw - ext4 /dev/sdb1 rw", ""),
     ],
 )
-def test_mount_on_a_possibly_sleeping_disk_is_not_read(line, reason):
+def test_agent_skips_a_non_root_mount_whose_disk_may_be_spun_down(line, reason):
     (mount,) = parse_mountinfo([f"2 1 {line}"])
     assert Disks({}, ["8:17"]).reason_to_spare(mount) == reason

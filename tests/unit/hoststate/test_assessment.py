@@ -59,7 +59,7 @@ OF_UNIT = problem("ports", "80/tcp", owner="a.service")
         (problem("routes", "/srv"), "undeclared/nas/mounts", False),
     ],
 )
-def test_allowlist_entry_matches_a_failure_by_item_path_service_path_or_legacy_path(
+def test_allowlist_entry_matches_a_regression_by_its_own_key_its_unit_or_a_legacy_key(
     found, path, is_covered
 ):
     assert (find_tolerance("nas", found, [entry(path)], TODAY) is not None) is is_covered
@@ -91,7 +91,7 @@ def test_differences_table_lists_failures_consequences_warnings_and_allowlisted_
     ]
 
 
-def test_failure_report_shows_the_first_consequence_the_allowlist_expiry_and_the_log_tail():
+def test_failed_unit_report_shows_its_closed_port_the_allowlist_expiry_date_and_the_log_tail():
     result = assessed(WELL, BROKEN, entry("hosts/nas", YESTERDAY))
     log = [str(it) for it in range(EVIDENCE_LINES + 3)]
     (loss,) = result.with_logs({"a.service": log}).losses
@@ -118,7 +118,7 @@ def test_allowlist_entry_also_hides_warnings_and_unreadable_parts_of_the_host_st
         ({"units": unknown_fact("test", NO_SYSTEMD), "containers": FAILS}, []),
     ],
 )
-def test_unreadable_host_state_is_reported_unless_it_is_only_diagnostic_or_needs_systemd(
+def test_host_read_errors_are_reported_except_for_the_edited_file_list_or_without_systemd(
     before, parts
 ):
     assert [it.part for it in assessed(HostState(**before), HostState(**before)).unread] == parts
@@ -151,7 +151,7 @@ def test_unreadable_parts_of_the_host_state_are_grouped_by_their_error():
     assert compare(before, before).uncompared == ("a, answers: no Python", Ending("ports/1: ..."))
 
 
-def test_value_is_marked_as_varying_only_if_it_improved_between_the_two_baseline_reads():
+def test_ports_and_sysctls_that_differ_between_two_baseline_reads_are_marked_as_volatile():
     assert without_variation(BROKEN, WELL).varying == (
         "ports/80/tcp",
         "ports/81/tcp",
@@ -204,7 +204,7 @@ def test_suggested_log_command_uses_the_latest_known_name_of_the_container(owner
 
 
 @pytest.mark.parametrize("host", ["a1", "nas", "box"])
-def test_guests_are_compared_whether_or_not_the_host_has_an_api(host):
+def test_missing_guest_is_a_regression_whether_or_not_its_host_has_a_hypervisor_api(host):
     before, after = state(guests=("container 101",)), state(guests=())
     (loss,) = assess(host, before, after, rules_for(site(), host)).losses
     assert loss.path == f"hosts/{host}/guests/101"
@@ -246,7 +246,7 @@ def test_service_that_is_still_starting_fails_the_host_verdict_by_default():
     assert judge_host(site(), "nas", HostRecord(WELL, STARTING), TODAY)[0][0].verdict == "fail"
 
 
-def test_log_command_for_a_users_unit_does_not_ask_for_a_system_unit():
+def test_journalctl_command_for_a_user_unit_filters_on_the_systemd_user_unit_field():
     before = state(**units({"user@1000.service": unit()}))
     command = Comparison(before, before).log_command("wiki.service")
     assert command == "journalctl -n 50 _SYSTEMD_USER_UNIT=wiki.service"

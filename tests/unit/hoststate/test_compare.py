@@ -176,7 +176,7 @@ def test_failed_nginx_unit_and_its_refused_port_are_one_failure_that_quotes_the_
 @pytest.mark.parametrize(
     ("until", "verdict"), [("2026-01-01", Verdict.PASS), ("2025-12-31", Verdict.FAIL)]
 )
-def test_allowlisted_unit_failure_and_its_failed_requests_pass_until_the_entry_expires(
+def test_allowlist_entry_for_a_failed_unit_also_covers_its_failed_http_probes_until_expiry(
     until, verdict
 ):
     site = f"{SITE}tolerate: [{{path: hosts/box/failed_units, reason: known, until: {until}}}]"

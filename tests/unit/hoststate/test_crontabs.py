@@ -133,14 +133,16 @@ def test_crontab_with_a_wrong_owner_or_a_second_hard_link_is_marked_as_rejected_
     ]
 
 
-def test_crontab_that_debian_cron_would_skip_is_accepted_with_another_cron(etc, monkeypatch):
+def test_debian_crontab_restrictions_are_not_applied_when_debian_cron_is_not_installed(
+    etc, monkeypatch
+):
     monkeypatch.setattr(crontabs, "DEBIAN_CRON", (f"{etc}/absent",))
     write(etc / "cron.d/a.cron", f"{JOB}30 24 * * * root true")
     assert [it.obstacles for it in read().jobs.value.values()] == [{}]
 
 
 @pytest.mark.parametrize("name", ["nightly", "a.dpkg-bak"])
-def test_crontab_with_another_valid_name_or_removed_by_dpkg_is_not_a_regression(etc, name):
+def test_renaming_a_crontab_to_a_valid_name_or_to_dpkg_bak_is_not_a_regression(etc, name):
     file = write(etc / "cron.d/a")
     before = read()
     file.rename(file.with_name(name))

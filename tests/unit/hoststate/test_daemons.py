@@ -67,7 +67,7 @@ def test_program_from_a_login_session_that_is_gone_after_a_reboot_is_only_a_warn
 
 
 @pytest.mark.parametrize(("is_backend", "text"), [(True, "web is down"), (False, "web is missing")])
-def test_vanished_proxy_backend_is_reported_as_down_and_other_daemon_items_as_missing(
+def test_object_that_a_daemon_no_longer_lists_is_reported_as_down_if_a_backend_else_as_missing(
     is_backend, text
 ):
     before = state(daemons={"web": DaemonItem(owner="a.service", is_backend=is_backend)})

@@ -50,7 +50,7 @@ def test_paths_required_by_a_job_are_taken_from_its_first_unconditional_command(
     assert deferred.needs_of_command(line) == needs
 
 
-def test_scheduled_unit_requires_its_first_command_and_its_mandatory_environment_files():
+def test_scheduled_unit_dependencies_are_its_first_executable_and_required_environment_files():
     text = shown("ExecStart", "/run/generated") + shown("ExecStartPre", "/opt/generate")
     text += "EnvironmentFiles=/run/secret (ignore_errors=no)\n"
     text += "EnvironmentFiles=/etc/optional (ignore_errors=yes)\n"
@@ -58,7 +58,7 @@ def test_scheduled_unit_requires_its_first_command_and_its_mandatory_environment
     assert deferred.job_of_unit(shown("ExecStart", "/opt/a", ignore="yes")).needs == {}
 
 
-def test_scheduled_unit_requires_its_working_directory_unless_systemd_creates_one():
+def test_working_directory_is_a_job_prerequisite_unless_optional_or_created_by_systemd():
     assert deferred.job_of_unit("WorkingDirectory=/opt/a\n").needs == {"/opt/a": "directory"}
     assert deferred.job_of_unit("WorkingDirectory=!/opt/a\n").needs == {}
     assert deferred.job_of_unit("WorkingDirectory=/run/a\nRuntimeDirectory=a\n").needs == {}
@@ -74,7 +74,9 @@ def test_scheduled_unit_requires_its_working_directory_unless_systemd_creates_on
         ("User=gone\nDynamicUser=yes", 0),
     ],
 )
-def test_scheduled_unit_cannot_start_if_its_user_is_missing(text, obstacles, tmp_path, monkeypatch):
+def test_scheduled_unit_is_reported_as_unable_to_start_if_its_user_account_is_missing(
+    text, obstacles, tmp_path, monkeypatch
+):
     monkeypatch.setattr(crontabs, "NSSWITCH", f"{tmp_path}/absent")
     assert len(deferred.job_of_unit(text).obstacles) == obstacles
 
@@ -89,7 +91,9 @@ def test_scheduled_unit_cannot_start_if_its_user_is_missing(text, obstacles, tmp
         ("test -d /srv/a && job >/srv/a/log", []),
     ],
 )
-def test_job_command_requires_the_directories_that_it_enters_and_writes_to(line, directories):
+def test_required_directories_of_a_cron_command_are_parsed_from_cd_and_output_redirections(
+    line, directories
+):
     assert [*deferred.directories_of_command(line)] == directories
 
 
@@ -207,7 +211,7 @@ def test_new_job_script_on_an_absent_network_mount_is_a_warning():
     assert (len(changes.lost), len(changes.warnings)) == (0, 1)
 
 
-def test_job_script_missing_from_an_older_backup_is_only_a_warning():
+def test_missing_cron_job_script_is_only_a_warning_in_a_backup_older_than_the_baseline():
     before, after = (jobs(it, "/etc/crontab") for it in ("/bin/sh", "/opt/gone"))
     changes = compare(before, after, Rules(older=True))
     assert changes.lost == ()

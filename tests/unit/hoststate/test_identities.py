@@ -60,14 +60,14 @@ def test_auto_removed_docker_container_is_identified_by_its_image_not_its_random
     assert [*CONTAINERS.parse(Output({"containers": Printed(("0", json.dumps(row)))}))] == [key]
 
 
-def test_idle_socket_activated_service_is_not_reported_as_lost():
+def test_idle_socket_activated_service_is_not_a_regression():
     socket = running(file="enabled", triggers=("nginx.service",))
     before = {"units": units(nginx_service=running(file="static"), nginx_socket=socket), **page()}
     assert losses(before, {"units": units(nginx_socket=socket), "answers": {}}) == []
 
 
 @pytest.mark.parametrize("local", [True, False])
-def test_stopped_unit_without_install_section_is_a_regression_only_if_locally_written(local):
+def test_stopped_unit_without_install_section_is_a_regression_only_if_not_from_a_package(local):
     before = {"units": units(sync_service=running(file="static", local=local))}
     expected = ["sync.service no longer runs: its unit file has no [Install] section"]
     assert losses(before, {"units": units()}) == (expected if local else [])

@@ -25,7 +25,9 @@ def gaps(*programs, **options):
 
 @pytest.mark.parametrize("earlier", [(COREDNS, BLOCKY), (BLOCKY, RESOLVED, COREDNS)])
 @pytest.mark.parametrize("later", [*permutations([RESOLVED, COREDNS, BLOCKY]), (COREDNS, BLOCKY)])
-def test_two_servers_on_one_port_are_each_probed_regardless_of_their_start_order(earlier, later):
+def test_probe_ids_of_dns_servers_sharing_a_port_number_do_not_depend_on_their_start_order(
+    earlier, later
+):
     before, first = read_host(*earlier)
     after, second = read_host(*later, baseline=before)
     assert compare(before, after).lost == ()
@@ -77,20 +79,20 @@ def test_ports_that_were_not_compared_are_listed_on_one_line_per_service():
     )
 
 
-def test_not_compared_list_shows_only_the_unchecked_port_of_a_partly_checked_application():
+def test_coverage_gap_names_only_the_unprobed_port_when_a_programs_other_port_is_probed():
     assert gaps(Program("syncthing", ":8384/tcp :22000/tcp")) == (
         "syncthing (only port 22000/tcp): no harmless request is known",
     )
 
 
-def test_socket_activated_database_port_in_an_old_state_is_not_listed_as_not_compared():
+def test_saved_coverage_gap_for_a_socket_activated_port_is_dropped_if_its_database_is_compared():
     ports = Ports(listeners={"3306/tcp": Listener(unit="db.service")})
     stored = {"gaps": {"the answer of port 3306/tcp (systemd)": "it starts on demand"}}
     host = state(ports=ports, **database()).model_copy(update=stored)
     assert compare(host, host).uncompared == ()
 
 
-def test_compared_servers_and_client_sockets_are_not_listed_as_not_compared():
+def test_no_coverage_gap_is_reported_for_mariadb_dns_dhcp_client_or_chrony_ports():
     assert not gaps(
         Program("systemd", ":3306/tcp", "init.scope"),
         Program("mariadbd", ":3306/tcp"),
@@ -108,7 +110,7 @@ def test_idle_activation_socket_is_listed_as_not_compared_under_its_service():
     assert compare(host, host).uncompared == ("ui: port 9090/tcp: it starts on demand",)
 
 
-def test_not_compared_items_in_an_old_state_file_are_grouped_by_service():
+def test_skipped_comparisons_stored_in_the_legacy_format_are_reported_grouped_by_service():
     ports = Ports(listeners={"81/tcp": Listener(unit="nginx.service")})
     stored = {"gaps": {"the answer of port 81/tcp (worker)": "unknown"}, "varying": ("answers/q",)}
     host = state(ports=ports, **page()).model_copy(update=stored)
@@ -155,6 +157,8 @@ def test_macvlan_container_is_probed_from_the_machine_that_runs_blackstart(monke
     ("address", "options"),
     [("203.0.113.7", {}), (HOST, {"exclude_ports": [53]}), (HOST, {"requests": False})],
 )
-def test_macvlan_address_gets_no_request_over_a_vpn_or_if_excluded(address, options):
+def test_macvlan_address_is_not_probed_over_a_vpn_on_an_excluded_port_or_with_requests_disabled(
+    address, options
+):
     host, _ = read_host(ON_MACVLAN, **options)
     assert outside.Outside(Direct(), address).choose(host.answers.value) == []

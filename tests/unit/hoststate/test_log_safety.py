@@ -10,7 +10,7 @@ from tests.unit.hoststate.states import state
 
 
 @pytest.mark.parametrize("is_active", [True, False])
-def test_container_log_is_read_only_while_docker_runs(tmp_path, is_active):
+def test_container_log_is_not_queried_unless_the_docker_service_is_active(tmp_path, is_active):
     programs = {"systemctl": f"exit {0 if is_active else 3}", "docker": ": >queried"}
     for name, body in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")

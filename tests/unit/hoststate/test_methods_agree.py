@@ -218,7 +218,7 @@ def test_host_never_passes_if_its_ssh_login_is_lost_during_the_stability_period(
 
 
 @pytest.mark.parametrize("method", [drill, after_reboot, watch, after_upgrade, rehearsal])
-def test_recovery_wait_is_short_for_long_running_services_and_for_one_that_exited(
+def test_recovery_wait_passes_at_once_for_stable_services_and_fails_after_60s_if_one_exited(
     method, monkeypatch
 ):
     healthy = Host([Service(-900)] * 2)

@@ -65,7 +65,7 @@ def test_outage_ends_once_the_service_has_started_and_keeps_responding(reads, ex
     assert returns(reads) == {"nginx": expected}
 
 
-def test_minimum_outage_is_measured_from_the_boot_and_maximum_outage_from_the_fault():
+def test_service_downtime_has_a_lower_bound_timed_from_boot_and_an_upper_bound_from_the_fault():
     outages = time_fault(readings({70: {"started_s": 57}}), FAULT_AT, 50, is_target=True)
     assert outages.services[0].describe_length() == "47s to 57s"
     assert outages.is_late(outages.services[0])
@@ -87,7 +87,9 @@ def test_service_restart_is_an_outage_only_on_a_drill_target_or_after_a_crash(
 
 
 @pytest.mark.parametrize(("kind", "expected"), [("connections", (30, 37)), ("errors", (12, 12))])
-def test_missing_connection_extends_an_outage_but_a_logged_error_does_not(kind, expected):
+def test_measured_downtime_includes_time_with_a_missing_connection_but_not_with_logged_errors(
+    kind, expected
+):
     first, second = readings({30: {"status": 503}, 35: {}})
     sign = Problem(part="behaviour", text="", owner="nginx.service", kind=kind)
     result = replace(first.result, losses=(replace(first.result.losses[0], problem=sign),))

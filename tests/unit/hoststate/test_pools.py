@@ -64,13 +64,13 @@ def test_only_storage_pools_with_a_sleeping_disk_are_left_unread(asleep, paths):
     assert spared(asleep) == paths
 
 
-def test_storage_pool_with_unknown_disks_is_left_unread_while_a_disk_sleeps(sysfs):
+def test_storage_pool_with_unknown_member_disks_is_not_scanned_while_any_disk_is_in_standby(sysfs):
     (sysfs / "zpool").unlink()
     assert spared("8:7") == ["/all", "/fast", "/photos"]
 
 
 @pytest.mark.usefixtures("sysfs")
-def test_bind_mount_of_the_root_file_system_is_read():
+def test_bind_mount_on_the_root_device_is_scanned_even_if_the_disk_is_listed_as_sleeping():
     assert "/films" not in spared("8:6", root="8:6")
 
 
@@ -91,7 +91,7 @@ def test_missing_mount_is_reported_for_every_known_file_system_type(kind):
     assert [loss.subject for loss in compare(before, state(mounts={})).lost] == ["/data"]
 
 
-def test_agent_pattern_matches_every_known_network_file_system_type():
+def test_network_file_system_regex_matches_every_known_network_file_system_type():
     assert [kind for kind in NETWORK if not NETWORK_FILE_SYSTEMS.fullmatch(kind)] == []
 
 

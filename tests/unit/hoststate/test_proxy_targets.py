@@ -38,13 +38,15 @@ def test_nginx_target_is_resolved_through_variables(tmp_path, blocks):
     assert requested(proxy, activated=[":7000"]) == []
 
 
-def test_proxy_with_an_unknown_upstream_port_is_probed_only_if_no_port_is_excluded(tmp_path):
+def test_proxy_with_an_unknown_upstream_port_is_not_probed_when_exclude_ports_is_set(tmp_path):
     proxy = nginx(tmp_path, "proxy_pass http://door:$from_lua;")
     assert requested(proxy) == ["door.lan"]
     assert requested(proxy, exclude_ports=[7000]) == []
 
 
-def test_proxy_path_is_not_requested_if_an_nginx_variable_leads_to_an_action_url(tmp_path):
+def test_nginx_location_is_not_probed_if_its_proxy_pass_variable_is_a_url_with_side_effects(
+    tmp_path,
+):
     assert requested(nginx(tmp_path, "set $url http://door/relay?turn=on; proxy_pass $url;")) == []
 
 
@@ -63,7 +65,9 @@ def test_proxy_url_is_not_probed_if_an_nginx_variable_points_to_a_socket_activat
         "ProxyPass / balancer://b/\n<Proxy balancer://b>\nBalancerMember http://a:7000\n</Proxy>",
     ],
 )
-def test_indirect_apache_target_is_resolved(tmp_path, lines):
+def test_apache_upstream_port_is_parsed_from_define_location_rewrite_and_balancer_directives(
+    tmp_path, lines
+):
     file = tmp_path / "httpd.conf"
     file.write_text(f"<VirtualHost *:80>\nServerName door.lan\n{lines}\n</VirtualHost>")
     proxy = Program(f"apache2 -f {file}", ":80/tcp")

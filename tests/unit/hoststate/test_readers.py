@@ -121,6 +121,8 @@ def test_data_that_an_appliance_guest_cannot_provide_is_listed_as_not_compared(t
     assert any("listening ports" in it for it in result.uncompared)
 
 
-def test_guest_with_ssh_or_declared_off_is_not_read_through_the_hypervisor(tmp_path) -> None:
+def test_guest_that_has_ssh_or_is_declared_stopped_is_not_inspected_through_the_hypervisor(
+    tmp_path,
+) -> None:
     for inventory in (site(ssh=True), site(running=False)):
         assert guest_readers(inventory, Nodes(tmp_path, {})) == {}

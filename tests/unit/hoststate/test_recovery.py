@@ -29,18 +29,18 @@ def test_stability_period_counts_from_the_start_of_the_most_recently_started_ser
     assert times(lambda now: {"ages": {"old": 900 + now, "young": age_s + now}}) == reads
 
 
-def test_stability_period_in_a_host_clone_starts_at_the_first_state_read():
+def test_service_stability_period_can_be_set_to_start_at_the_first_poll_regardless_of_uptime():
     assert times(lambda now: {"ages": {"a": 900 + now}}, holds_from_first_read=True) == [0, 60]
 
 
-def test_stability_period_continues_beyond_the_recovery_deadline():
+def test_recovery_wait_monitors_a_started_service_for_60_seconds_even_past_the_deadline():
     assert times(lambda now: {"ages": {"a": now}}, deadline=-100) == [0, 60]
 
 
 @pytest.mark.parametrize(
     ("status", "reads"), [(Status.MISSING, [0, 3, 63]), (Status.UNREAD, [0, 3])]
 )
-def test_stability_period_starts_when_a_missing_item_returns_but_not_after_a_read_error(
+def test_recovery_wait_is_extended_after_a_transient_outage_but_not_after_a_read_error(
     status, reads
 ):
     assert times(lambda now: {"problems": {} if now else {"answer": status}}) == reads
@@ -58,7 +58,7 @@ def test_stability_period_starts_when_a_missing_item_returns_but_not_after_a_rea
         (Status.STARTING, {"patience_s": 80}, 80),
     ],
 )
-def test_recovery_wait_depends_on_the_problem_status_and_only_the_last_read_retries(
+def test_recovery_polling_ends_with_one_retry_at_a_timeout_that_depends_on_the_problem_status(
     status, policy, ends_at
 ):
     samples, result = wait(lambda _: {"problems": {"a": status}}, **policy)
@@ -66,21 +66,21 @@ def test_recovery_wait_depends_on_the_problem_status_and_only_the_last_read_retr
     assert result == Done()
 
 
-def test_pause_between_reads_grows_from_3_to_15_seconds():
+def test_recovery_polling_interval_grows_from_3_to_15_seconds():
     reads = times(lambda _: {"problems": {"a": Status.MISSING}})
     assert (reads[1], reads[-2] - reads[-3]) == (3, pytest.approx(15))
 
 
-def test_healthy_services_complete_their_stability_period_even_if_another_is_permanently_lost():
+def test_recovery_wait_lasts_until_a_healthy_service_is_stable_even_if_another_failed_for_good():
     assert times(lambda now: {"problems": {"a": Status.FINAL}, "ages": {"b": now}})[-1] == 60
 
 
-def test_recovery_deadline_is_extended_once_for_an_item_expected_to_start_after_it():
+def test_recovery_wait_runs_past_the_deadline_until_a_services_expected_start_time():
     starting = {"problems": {"a": Status.STARTING}, "due_s": {"a": 100}}
     assert times(lambda _: starting, deadline=0)[-1] == 100
 
 
-def test_item_that_fails_again_after_the_deadline_does_not_extend_the_recovery_wait():
+def test_recovery_polling_is_not_extended_when_a_problem_recurs_after_the_deadline():
     reads = times(lambda now: {"problems": {} if now == 3 else {"a": Status.MISSING}}, deadline=10)
     assert reads == [0, 3, 63, 63]
 
@@ -100,6 +100,6 @@ def test_host_does_not_pass_if_different_services_keep_restarting_in_turn():
     assert (samples[-1].at, result) == (780, Done(("780",)))
 
 
-def test_verdict_is_configurable_only_for_an_item_that_is_still_starting():
+def test_verdict_at_recovery_timeout_is_configurable_only_for_the_starting_status():
     assert [status.verdict(Verdict.FAIL) for status in Status] == ["fail"] * 3 + ["unproven"]
     assert Status.STARTING.verdict(Verdict.UNPROVEN) is Verdict.UNPROVEN

@@ -58,7 +58,7 @@ def findings_of_verify(after):
 
 
 @pytest.mark.parametrize("after", LOSSES.values(), ids=LOSSES)
-def test_every_command_reports_a_failure_with_the_same_item_reason_and_allowlist_path(after):
+def test_verify_drill_and_restore_test_report_a_regression_with_the_same_reason(after):
     result = assess("nas", BEFORE, after)
     (loss,) = result.results()
     for reported in findings_of_verify(after):
@@ -90,7 +90,9 @@ def reword(monkeypatch):
 
 
 @pytest.mark.parametrize("after", LOSSES.values(), ids=LOSSES)
-def test_rewording_a_problem_changes_no_other_field_of_a_finding(monkeypatch, after):
+def test_non_text_fields_of_a_finding_do_not_depend_on_the_wording_of_problem_messages(
+    monkeypatch, after
+):
     def fields():
         texts = {"problem", "fix", "evidence"}
         found = [
@@ -106,7 +108,9 @@ def test_rewording_a_problem_changes_no_other_field_of_a_finding(monkeypatch, af
 compared = backups.compared
 
 
-def test_rewording_a_problem_changes_no_verdict_of_a_rehearsal(monkeypatch, compared):
+def test_restore_test_verdicts_do_not_depend_on_the_wording_of_problem_messages(
+    monkeypatch, compared
+):
     reword(monkeypatch)
     for name, (expected, original, copy, options) in backups.CASES.items():
         assert backups.verdict(compared(original, copy, **options)) == expected, name
@@ -130,11 +134,13 @@ def test_twin_suggests_add_wants_as_the_fix_for_a_stopped_static_unit():
         ("it starts before backup.service", {"items": ("a.service",)}, {"a.service"}),
     ],
 )
-def test_affected_items_of_a_finding_default_to_the_names_in_the_message(problem, more, affected):
+def test_affected_units_paths_and_containers_are_parsed_from_a_findings_message_by_default(
+    problem, more, affected
+):
     assert finding("check", Verdict.FAIL, problem, **more).affected == affected
 
 
-def test_origin_of_a_finding_does_not_depend_on_the_name_of_its_check():
+def test_finding_is_attributed_to_a_twin_by_its_origin_field_and_not_by_its_check_name():
     assert finding("boots", origin=Origin.TWIN).is_of_twin
     assert not finding("twin_boots", own="checks/test_twin.py").is_of_twin
 
@@ -167,7 +173,9 @@ def test_every_host_state_category_maps_to_a_check_that_has_a_description():
     assert {*Category} - {*twin_comparison.CHECKS} == {Category.PACKAGES, Category.FILES}
 
 
-def test_new_host_state_subject_is_reported_under_the_check_of_its_category(monkeypatch):
+def test_failure_from_a_state_collector_in_the_mounts_category_maps_to_the_twin_mount_check(
+    monkeypatch,
+):
     quotas = replace(SUBJECTS[0], name="quotas", category=Category.MOUNTS)
     monkeypatch.setattr(categories, "SUBJECTS", (*SUBJECTS, quotas))
     assert twin_comparison.check_of(Problem(part="quotas", text="")) == "twin_has_mounts"

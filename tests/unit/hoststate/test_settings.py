@@ -37,7 +37,7 @@ def test_shared_folders_are_found_in_the_users_configuration(tmp_path, place):
     }
 
 
-def test_download_directory_is_found_in_a_directory_on_the_command_line(tmp_path):
+def test_download_directory_is_read_from_a_settings_file_under_the_config_dir_argument(tmp_path):
     text = '{\n"download-dir": "/srv/new",\n"rpc-url": "/rpc/"\n}'
     paths = configured(tmp_path, "own/settings.json", text, f"--config-dir={tmp_path}/own")
     assert paths == {"download-dir": "/srv/new"}
@@ -49,6 +49,8 @@ def test_every_directory_of_a_repeated_configuration_key_is_found(tmp_path):
 
 
 @pytest.mark.parametrize(("device", "kind"), [("0:9", "nfs"), ("0:9", "autofs"), ("250:1", "xfs")])
-def test_settings_on_a_remote_or_idle_mount_are_not_read(tmp_path, mounts, device, kind):
+def test_config_files_on_nfs_autofs_or_a_possibly_spun_down_disk_are_not_read(
+    tmp_path, mounts, device, kind
+):
     mounts += parse_mountinfo([f"2 1 {device} / {tmp_path} rw - {kind} source rw"])
     assert configured(tmp_path, ".config/example/config.xml", FOLDERS) == {}

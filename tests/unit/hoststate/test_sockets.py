@@ -64,7 +64,7 @@ def test_wider_socket_permissions_are_not_a_regression(now):
     assert compare(open_to("group a"), open_to(*now)).lost == ()
 
 
-def test_socket_that_an_upgrade_restricts_is_a_warning():
+def test_socket_that_becomes_root_only_after_an_upgrade_is_a_warning_not_a_regression():
     old, new = (Packages(versions={"a": it}) for it in "12")
     changes = compare(open_to("everyone", packages=old), open_to(packages=new))
     assert changes.lost == ()

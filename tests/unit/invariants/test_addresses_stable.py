@@ -177,7 +177,7 @@ def test_stable_address_check_is_unproven_when_no_running_guest_is_declared() ->
         (["box.lab.test"], {"second/box.lab.test": seen(("192.0.2.9",))}, "fail"),
     ],
 )
-def test_every_dns_server_is_checked_for_the_declared_names_of_the_guests_ip_version(
+def test_stable_address_check_fails_when_a_second_dns_server_returns_the_wrong_ip_for_a_guest(
     names, answers, verdict
 ):
     inventory = site()

@@ -93,7 +93,7 @@ def test_boot_order_check_fails_when_a_guest_recovers_far_later_than_predicted()
     assert judged(drill(guest__maas=190.0))["stage 3"].verdict is PASS
 
 
-def test_boot_order_check_passes_a_late_guest_whose_predicted_time_was_never_measured() -> None:
+def test_boot_order_check_passes_a_late_guest_when_the_prediction_is_only_a_lower_bound() -> None:
     found = judged(drill(guest__maas=230.0), prediction(measured=False))["stage 3"]
     assert found.verdict is PASS
     assert "guest/maas: predicted at least 0.0s, came back after 3m49s to 3m50s" in found.evidence
@@ -195,7 +195,9 @@ def test_boot_order_check_is_unproven_when_no_host_or_service_is_probed() -> Non
 
 
 @pytest.mark.parametrize(("back_s", "verdict"), [(75.0, PASS), (72.0, FAIL)])
-def test_boot_order_check_counts_the_latency_of_the_first_answer(back_s, verdict):
+def test_boot_order_check_adds_the_probe_latency_to_the_upper_bound_of_the_recovery_time(
+    back_s, verdict
+):
     probe = came("guest/docker1", back_s - 3)
     slow = tuple(it.model_copy(update={"latency_s": 1.0}) for it in probe.samples)
     evidence = with_series(drill(), probe.model_copy(update={"samples": slow}))
@@ -203,6 +205,6 @@ def test_boot_order_check_counts_the_latency_of_the_first_answer(back_s, verdict
 
 
 @pytest.mark.parametrize(("back_s", "text"), [(1.0, "0.0s to 1.0s"), (290.0, "4m49s to 4m50s")])
-def test_observed_boot_time_is_derived_from_the_probe_samples_after_power_on(back_s, text):
+def test_boot_order_check_reports_boot_time_as_the_range_between_two_probe_samples(back_s, text):
     found = judged(drill(node__nas1=back_s))["stage 1"]
     assert any(it.startswith("node/nas1: predicted") and it.endswith(text) for it in found.evidence)

@@ -38,7 +38,7 @@ def then(before: tuple[Container, ...], after: tuple[Container, ...]) -> Evidenc
     ],
     ids=["alone", "another order", "a finished one is no loss", "two of one service"],
 )
-def test_container_check_passes_when_compose_services_and_a_marker_file_are_unchanged(
+def test_container_check_passes_when_the_same_compose_services_run_and_their_data_persists(
     evidence: Evidence,
 ) -> None:
     judged = shop(evidence)

@@ -48,7 +48,7 @@ def maas(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_dhcp_check_passes_when_the_server_recovers_within_its_time_limit() -> None:
+def test_dhcp_check_passes_when_the_server_makes_offers_again_before_the_recovery_timeout() -> None:
     judged = maas(drill())
     assert judged.verdict is PASS
     assert judged.reason == (
@@ -209,7 +209,7 @@ LEASES = {
 
 
 @pytest.mark.parametrize("name", LEASES)
-def test_dhcp_check_verdict_depends_on_getting_and_renewing_a_test_lease_when_enabled(
+def test_dhcp_check_fails_if_leasing_breaks_after_the_fault_and_is_unproven_if_broken_before(
     name: str,
 ) -> None:
     evidence, verdict, said = LEASES[name]
@@ -239,7 +239,7 @@ def test_failed_or_unproven_dhcp_check_never_passes_after_evidence_is_removed(na
     assert maas(replace(evidence, during=good().during)).verdict is not PASS
 
 
-def test_changed_or_unread_dhcp_offers_are_reported_and_the_server_maps_to_its_guest() -> None:
+def test_changed_dhcp_offers_are_reported_as_drift_and_uncollected_offers_as_not_compared() -> None:
     evidence = drill(after=TWO)
     found = compare(evidence.before, evidence.after, rebooted=frozenset({"a1"}))
     (item,) = [item for item in found if item.path.startswith("offers")]

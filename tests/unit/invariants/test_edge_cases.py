@@ -62,7 +62,7 @@ def test_failed_invariant_shows_three_reasons_and_keeps_all_as_evidence(reasons,
         (SimpleNamespace(), "a1", ""),
     ],
 )
-def test_built_in_invariant_explains_before_the_drill_why_it_has_nothing_to_check(
+def test_post_fault_check_with_no_targets_in_the_inventory_reports_what_is_not_declared(
     invariant, target, reason
 ):
     assert explain_missing_targets(invariant, site(), target) == reason
@@ -178,7 +178,7 @@ def mounts(source, target="/srv"):
         ),
     ],
 )
-def test_basic_host_facts_are_compared_by_the_same_rules_as_a_full_host_state(
+def test_host_diff_lists_newly_failed_units_changed_mounts_and_missing_ipv4_addresses(
     before, after, expected
 ):
     assert [
@@ -198,7 +198,9 @@ def test_basic_host_facts_are_compared_by_the_same_rules_as_a_full_host_state(
         ("second", 2, 0, "unproven", "before the reboot are unknown"),
     ],
 )
-def test_oom_kills_are_counted_from_the_start_of_the_same_boot(boot_id, was, now, verdict, reason):
+def test_oom_check_subtracts_the_earlier_kill_count_only_if_the_host_did_not_reboot(
+    boot_id, was, now, verdict, reason
+):
     evidence = put(good(), "after", "hosts.a1.boot_id", seen(boot_id))
     for when, count in (("before", was), ("after", now)):
         evidence = put(
@@ -219,7 +221,9 @@ def test_compose_project_without_a_sentinel_file_passes_with_its_data_marked_unc
     ("kept", "verdict", "reason"),
     [(3, "pass", "address: 3"), (2, "pass", "address: 2; tolerated losses: 1"), (1, "fail", "")],
 )
-def test_tolerating_one_dhcp_reservation_does_not_hide_the_loss_of_another(kept, verdict, reason):
+def test_allowlisting_one_missing_dhcp_reservation_does_not_hide_another_missing_one(
+    kept, verdict, reason
+):
     entries = [
         reserved.DYNAMIC.model_copy(
             update={"name": it, "mac": f"52:54:00:00:00:0{it}", "addresses": (f"192.0.2.{it}",)}
@@ -236,7 +240,7 @@ def test_tolerating_one_dhcp_reservation_does_not_hide_the_loss_of_another(kept,
     assert first(reservations_kept(), evidence) == (verdict, Ending(reason))
 
 
-def test_virtual_ip_is_unproven_if_a_host_is_known_only_from_the_arp_table():
+def test_virtual_ip_check_is_unproven_if_a_possible_holders_addresses_come_only_from_arp():
     evidence = put(virtual.moved(after=()), "after", "guests.far.interfaces", seen({}, NEIGHBOURS))
     assert virtual.held(evidence).verdict == "unproven"
 
@@ -245,7 +249,7 @@ def test_virtual_ip_is_unproven_if_a_host_is_known_only_from_the_arp_table():
 @pytest.mark.parametrize(
     ("fact", "value"), [("failed_units", ("a",)), ("system_state", "degraded")]
 )
-def test_host_with_a_full_state_comparison_is_not_also_compared_by_its_basic_facts(
+def test_drift_check_ignores_systemd_failures_on_a_host_covered_by_the_host_state_comparison(
     compared, verdict, fact, value
 ):
     evidence = put(
@@ -267,7 +271,7 @@ def test_guest_address_check_ignores_a_lost_dhcp_reservation_of_another_mac():
     assert first(addresses_stable(), evidence)[0] == "pass"
 
 
-def test_lost_virtual_ip_is_unproven_if_its_host_was_unreadable_before_the_fault():
+def test_missing_virtual_ip_is_unproven_if_interfaces_could_not_be_read_before_the_fault():
     evidence = put(virtual.moved(after=()), "before", "guests.far.interfaces", lost())
     assert virtual.held(evidence).verdict == "unproven"
 

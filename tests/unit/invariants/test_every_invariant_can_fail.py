@@ -190,7 +190,9 @@ def test_every_post_fault_check_passes_on_a_healthy_site_and_fails_on_a_broken_o
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_removing_evidence_never_flips_a_post_fault_check_between_pass_and_fail(name: str) -> None:
+def test_missing_probe_or_state_data_never_flips_a_post_fault_check_between_pass_and_fail(
+    name: str,
+) -> None:
     item = CASES[name]
     missed = {where: verdicts(item.invariant, less) for where, less in poorer(item.well)}
     assert [where for where, found in missed.items() if FAIL in found.values()] == []

@@ -20,7 +20,7 @@ def box(evidence: Evidence) -> tuple[Verdict, str]:
     return judged["box"].verdict, judged["box"].reason
 
 
-def test_guest_boot_check_passes_when_the_guest_recovers_within_its_time_limit() -> None:
+def test_guest_boot_check_passes_when_the_guest_is_up_before_the_recovery_deadline() -> None:
     verdict, reason = box(good())
     assert verdict is PASS
     assert reason == "the guest is running and has booted; recovered after 30s to 31s, budget 60s"

@@ -30,7 +30,7 @@ def only(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_host_recovery_check_passes_when_the_host_is_back_within_its_time_limit() -> None:
+def test_host_recovery_check_passes_when_the_host_is_back_before_the_boot_timeout() -> None:
     judged = only(drill(101.0, 135.0))
     assert (judged.target, judged.verdict) == ("a1", Verdict.PASS)
     assert judged.reason == "recovered after 34s to 35s, budget 60s"
@@ -61,7 +61,7 @@ def test_host_recovery_check_is_unproven_without_systemd_state_or_probe_samples(
     assert only(good(inventory=PLAIN, during=())).verdict is Verdict.UNPROVEN
 
 
-def test_plain_host_recovery_check_is_unproven_when_all_hosts_are_hypervisors_or_nas() -> None:
+def test_host_recovery_check_is_unproven_when_every_host_is_a_hypervisor_or_file_server() -> None:
     judged = only(good())
     assert (judged.target, judged.verdict) == ("home", Verdict.UNPROVEN)
     assert judged.reason == "the inventory declares no host without guests or exports"

@@ -28,7 +28,7 @@ def mounted(when: When, *changes: dict[str, object]) -> Evidence:
     return put(good(), when, "mounts.media", seen(found))
 
 
-def test_mount_check_passes_when_the_mount_recovers_within_its_time_limit() -> None:
+def test_mount_check_passes_when_the_mount_responds_again_before_the_recovery_timeout() -> None:
     judged = media(good())
     assert (judged.name, judged.target, judged.verdict) == ("mounts-answer", "media", Verdict.PASS)
     assert judged.reason == "/mnt/media on box: recovered after 34s to 35s, budget 60s"

@@ -85,7 +85,9 @@ def test_oom_check_passes_with_an_unreadable_log_when_the_kill_counter_is_unchan
     assert judged(evidence)["a1"].verdict is Verdict.PASS
 
 
-def test_without_oom_counter_a_quiet_log_is_unproven_and_a_logged_kill_fails() -> None:
+def test_oom_check_without_a_kill_counter_fails_on_a_logged_kill_and_is_otherwise_unproven() -> (
+    None
+):
     for when in ("before", "after"):
         for path, value in (("hosts.a1.oom_kills", lost(error="no such file")), ("hosts.a1", None)):
             item = judged(put(one_boot(), when, path, value))["a1"]  # type: ignore[arg-type]

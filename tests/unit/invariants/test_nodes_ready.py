@@ -114,7 +114,9 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("name", BROKEN)
-def test_k3s_check_fails_only_for_the_broken_node_list_or_api_server(name: str) -> None:
+def test_k3s_check_fails_for_an_unhealthy_cluster_or_api_server_and_other_targets_pass(
+    name: str,
+) -> None:
     evidence, target, said = BROKEN[name]
     found = judged(evidence)
     assert (found[target].verdict, found[target].reason) == (FAIL, said)
@@ -198,7 +200,9 @@ LOSSES: list[tuple[When, str]] = [(when, leaf) for when in ("before", "after") f
 
 
 @pytest.mark.parametrize("name", [*BROKEN, *UNKNOWN])
-def test_failed_or_unproven_k3s_check_never_passes_after_evidence_is_removed(name: str) -> None:
+def test_removing_input_facts_never_turns_a_failed_or_unproven_k3s_check_into_a_pass(
+    name: str,
+) -> None:
     evidence = {**BROKEN, **UNKNOWN}[name][0]
     whole = judged(evidence)
     for losses in (pair for size in (1, 2) for pair in combinations(LOSSES, size)):
@@ -229,7 +233,7 @@ def test_failed_or_unproven_k3s_check_never_passes_after_evidence_is_removed(nam
         (with_server(verified=seen(False)), "k3s/servers/box/verified", "identity"),
     ],
 )
-def test_changed_k3s_value_is_reported_once_and_classified_as_permanent_or_converging(
+def test_changed_k3s_fact_is_reported_once_and_classified_as_permanent_or_possibly_transient(
     after: K3sFacts, path: str, klass: str
 ) -> None:
     evidence = drill(after=after)

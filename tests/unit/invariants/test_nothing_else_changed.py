@@ -176,7 +176,7 @@ def test_drift_check_is_unproven_when_a_value_is_unreadable_before_and_after_the
         ("hypervisor", ("a1",), UNPROVEN),  # no client shows anything of it
     ],
 )
-def test_drift_check_skips_a_host_without_ssh_only_if_it_is_a_nas_outside_the_fault(
+def test_drift_check_skips_a_host_without_ssh_only_if_it_is_a_nas_outside_the_blast_radius(
     role: str, fallen: tuple[str, ...], verdict: Verdict
 ) -> None:
     evidence = good()

@@ -90,7 +90,7 @@ def test_dns_failover_check_is_unproven_with_fewer_queries_than_declared_names()
     assert "was queried only 2 times in 60s, too few for 3 declared names" in found.reason
 
 
-def test_dns_failover_check_is_unproven_when_the_first_server_was_not_kept_down() -> None:
+def test_dns_failover_check_is_unproven_when_the_injected_outage_has_zero_duration() -> None:
     assert judged(evidence(withheld_s=0.0)).verdict is Verdict.UNPROVEN
 
 

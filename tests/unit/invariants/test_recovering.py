@@ -50,7 +50,7 @@ def sampled(pattern, latency_s=0.0):
         ("+++    ++++", 0, Recovery(0, 5.5, 3, fell=False)),
     ],
 )
-def test_recovery_time_lies_between_the_last_failure_and_a_lasting_success(
+def test_recovery_time_is_bounded_by_the_last_failed_probe_and_the_start_of_stable_uptime(
     pattern, withheld_s, expected
 ):
     assert measure_recovery(sampled(pattern, 0.5), 2, 10, 3, withheld_s) == expected
@@ -91,7 +91,7 @@ SILENT = series("guest/box", ended=190.0)
         (series("guest/far", (90.0, 111.0)), {}, "pass", "10s to 11s..."),
     ],
 )
-def test_recovery_passes_only_if_the_upper_bound_is_within_the_time_limit(
+def test_recovery_passes_only_if_the_longest_possible_downtime_meets_the_recovery_time_objective(
     probe, changes, verdict, reason
 ):
     found = judged(probe, **changes)
@@ -102,7 +102,7 @@ def test_crashed_probe_does_not_hide_a_failure_that_another_probe_detects():
     assert judged(box(110).model_copy(update={"broken": "x"}), box(150)).verdict == "fail"
 
 
-def test_passed_recovery_reports_the_time_of_the_slowest_probe():
+def test_passing_recovery_check_reports_the_longest_recovery_time_among_its_probes():
     assert judged(series("guest/box"), box(101.5), box(120), box(110)).reason == Ending("to 20s...")
 
 
@@ -152,7 +152,7 @@ SITE = site(
         ("compose/shop", "dns/ns", False),
     ],
 )
-def test_component_is_in_the_blast_radius_if_it_may_depend_on_the_fault_target(
+def test_blast_radius_includes_the_fault_target_and_its_possible_dependents(
     affected, subject, expected
 ):
     evidence = good(inventory=SITE, target=affected, blast_radius=())

@@ -91,7 +91,7 @@ def test_lost_dhcp_reservation_of_an_undeclared_client_fails_unless_allowlisted(
         ("dhcp/a2/recorded", server((CONFIGURED,), (DYNAMIC,)), "fail"),
     ],
 )
-def test_lost_dhcp_reservation_passes_only_if_its_host_entry_is_allowlisted(
+def test_checks_fail_for_a_missing_dhcp_reservation_unless_it_is_allowlisted(
     path: str, before: DhcpFacts, verdict: str
 ) -> None:
     tolerate = [{"path": path, "reason": "retired", "until": "2099-01-01"}]

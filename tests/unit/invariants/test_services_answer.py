@@ -19,7 +19,9 @@ def shop(evidence: Evidence) -> Judgement:
     return judged
 
 
-def test_service_check_passes_when_the_service_recovers_within_its_time_limit() -> None:
+def test_service_check_passes_when_the_service_recovers_within_the_recovery_time_objective() -> (
+    None
+):
     judged = shop(good())
     assert (judged.name, judged.target, judged.verdict) == ("services-answer", "shop", Verdict.PASS)
     assert judged.reason == "recovered after 34s to 35s, budget 60s"

@@ -228,7 +228,7 @@ def test_docs_list_every_prometheus_metric_with_its_labels(text: str) -> None:
     assert told == labels_of(text)
 
 
-def test_history_command_writes_a_world_readable_metrics_file(
+def test_history_command_writes_a_world_readable_prometheus_metrics_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

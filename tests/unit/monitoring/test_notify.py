@@ -212,7 +212,7 @@ def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path
     assert told[0].body.splitlines()[-1] == line
 
 
-def test_attended_drill_prints_overdue_action_items_with_owner_and_due_date(
+def test_overdue_findings_are_printed_with_owner_and_due_date(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"

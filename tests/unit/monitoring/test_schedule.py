@@ -196,14 +196,14 @@ def test_next_scheduled_run_is_correct_in_time_zones_equal_to_utc_under_another_
         ("resources", "0", None, "did not finish (resources)"),
     ],
 )
-def test_schedule_status_does_not_treat_exit_0_alone_as_a_pass(
+def test_schedule_status_shows_the_recorded_drill_result_or_unknown_when_systemd_reports_exit_0(
     result: str, status: str, recorded: str | None, outcome: str
 ) -> None:
     shown = {"Result": result, "ExecMainStatus": status}
     assert cli_schedule._describe_last_run("Sat", shown, recorded) == f"last Sat: {outcome}"
 
 
-def test_scheduled_run_on_a_paused_day_is_recorded_as_skipped_for_that_run_only(
+def test_scheduled_run_on_an_excluded_date_is_recorded_as_skipped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     always = Pause.parse("2000-01-01..2999-01-01")

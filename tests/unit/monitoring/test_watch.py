@@ -200,7 +200,7 @@ def test_first_watch_run_notifies_of_existing_problems_unless_it_is_a_baseline_r
     assert len(site.night(WARNING, DISABLED, baseline=True)) == 1, "only the very first is silent"
 
 
-def test_nightly_watch_notifies_of_a_new_failure_but_not_of_a_changed_percentage(site):
+def test_nightly_watch_notifies_of_a_new_disk_warning_but_not_when_only_disk_usage_changes(site):
     site.night(WARNING)
     assert site.night(WARNING.model_copy(update={"problem": "/ is 92% full"})) == []
     second = WARNING.model_copy(update={"problem": "/srv is 95% full"})
@@ -238,7 +238,7 @@ def test_nightly_watch_sends_nothing_for_an_accepted_problem_until_the_acceptanc
     assert len(site.night(WARNING)) == 1
 
 
-def test_nightly_watch_notifies_of_an_overdue_problem_once_per_due_date(site):
+def test_nightly_watch_notifies_of_an_overdue_finding_once_and_again_if_its_due_date_changes(site):
     def set_due(day):
         def update(book):
             book = with_new_runs(book, DRILLS, run_of_verify([DISABLED], datetime.now(UTC)))
@@ -426,7 +426,9 @@ def test_nightly_watch_boot_tests_a_clone_weekly_when_changes_to_the_host_are_un
     assert site.commands == ["--before=reboot:nas --twin", ""]
 
 
-def test_crashed_clone_boot_test_keeps_its_earlier_failure_and_other_checks_still_run(site):
+def test_watch_does_not_report_an_earlier_twin_failure_as_fixed_when_the_next_twin_run_crashes(
+    site,
+):
     site.twin_verdict = Verdict.FAIL
     site.night(twin="always")
     site.twin_verdict = Unproven("verify was killed by signal 9")

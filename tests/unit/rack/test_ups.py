@@ -125,7 +125,9 @@ async def test_power_restore_policy_decides_whether_a_machine_boots_after_the_ou
     assert course.machines_cut_before_halt == (() if stops else ("nas", "pve"))
 
 
-async def test_simulated_second_outage_restores_mains_only_once_the_host_shuts_down_again(bench):
+async def test_ups_simulator_waits_for_a_new_host_shutdown_before_ending_a_second_power_outage(
+    bench,
+):
     again = (mains_fail(after_s=30), mains_return(while_stopping="pve", after_s=3))
     outage = bench.outage((*LONG, *again))
     await bench.shuts_down(outage)
@@ -156,7 +158,7 @@ async def reaches(condition):
 
 
 @pytest.mark.parametrize("asked", [True, False])
-async def test_simulated_ups_powers_on_machines_that_stayed_off_even_without_a_client(
+async def test_simulated_ups_powers_machines_back_on_after_an_outage_on_request_or_on_timeout(
     bench, hurried, asked
 ):
     rearmed = []
@@ -187,7 +189,7 @@ async def test_simulated_ups_powers_on_machines_that_stayed_off_even_without_a_c
     )
 
 
-async def test_simulated_outage_returns_to_mains_if_an_awaited_step_never_happens(bench, hurried):
+async def test_ups_simulator_restores_mains_power_when_the_outage_script_times_out(bench, hurried):
     async def rearm(name):
         raise MachineError(f"{name}: no answer")
 

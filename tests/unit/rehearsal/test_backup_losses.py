@@ -193,7 +193,7 @@ def test_allowlisted_failure_in_a_restored_guest_is_listed_and_not_counted_as_re
     ]
 
 
-def test_restore_test_prints_and_stores_recovered_item_counts_for_a_failed_guest(
+def test_failed_restore_test_reports_how_many_systemd_units_and_routes_of_the_guest_recovered(
     compared, tmp_path
 ) -> None:
     comparison = compared(app(), app("failed"))

@@ -87,7 +87,7 @@ def typed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return run
 
 
-def test_restore_test_plan_shows_the_backup_target_host_and_new_vmid_of_each_guest(
+def test_restore_test_plan_shows_a_guests_new_vmid_size_and_source_backup(
     typed: Any,
 ) -> None:
     code, told = typed("--all", rehearse={"share": 0.9})
@@ -304,7 +304,7 @@ class TestArmed:
             typed("box", plan=("--arm", "home"))
         assert len({words["plan"] for words in drilled}) == 2
 
-    def test_host_loss_restore_test_runs_the_node_lost_scenario(
+    def test_restore_test_for_a_simulated_host_failure_selects_the_scenario_for_that_host(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
         typed("--lost", "a1", plan=("--arm", "home"), rehearse={"share": 0.9})
@@ -438,7 +438,7 @@ class TestUpgrade:
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
         assert (code, "apt-get update" in told) == (exit_code, bool(exit_code)), told
 
-    def test_upgrade_trial_on_a_restored_guest_is_unproven_if_it_ends_before_the_upgrade_does(
+    def test_guest_upgrade_is_unproven_if_the_rehearsal_ends_before_the_upgrade_finishes(
         self, typed: Any, monkeypatch: Any
     ) -> None:
         def drill(**words: Any) -> None:
@@ -454,7 +454,7 @@ class TestUpgrade:
             "UNPROVEN  upgrade of box: the rehearsal ended before the upgrade finished\n"
         )
 
-    def test_restore_test_command_rejects_upgrade_and_lost_options_together(
+    def test_restore_test_command_rejects_combining_the_upgrade_and_host_failure_options(
         self, typed: Any
     ) -> None:
         with pytest.raises(UsageError, match="--upgrade or --lost, not both"):

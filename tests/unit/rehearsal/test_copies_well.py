@@ -60,7 +60,7 @@ def lost(error: str) -> CopyFacts:
         ({"box": lost("container '9000' not running!")}, "fail"),
     ],
 )
-def test_unreadable_restored_guest_is_unproven_unless_the_backup_or_boot_is_at_fault(
+def test_restore_check_fails_on_a_bad_backup_or_boot_but_is_unproven_on_infrastructure_errors(
     facts, verdict
 ) -> None:
     (judgement,) = copies_well(TURN, facts).judge(good())
@@ -337,7 +337,7 @@ def test_restored_guest_without_declared_services_passes_on_a_console_login_prom
 
 
 @pytest.mark.parametrize(("status", "verdict"), [("running", "unproven"), ("stopped", "fail")])
-def test_silent_agent_in_a_restored_guest_is_unproven_if_also_silent_in_the_original(
+def test_restored_guest_is_unproven_if_its_guest_agent_is_also_down_in_the_running_original(
     status: str, verdict: str
 ) -> None:
     before = put(good(), "before", "guests.box.booted", seen(False))
@@ -347,7 +347,7 @@ def test_silent_agent_in_a_restored_guest_is_unproven_if_also_silent_in_the_orig
     assert judgement.verdict == verdict, judgement
 
 
-def test_console_login_prompt_does_not_prove_compose_data_of_a_restored_guest() -> None:
+def test_restored_guest_with_a_compose_project_is_unproven_if_only_a_login_prompt_is_seen() -> None:
     evidence = good()
     alone = evidence.inventory.model_copy(update={"services": {}})
     facts = {"box": lost(NO_AGENT).model_copy(update={"console": "box login: "})}

@@ -132,7 +132,7 @@ def test_backed_up_passthrough_disk_is_kept_in_the_restored_guest() -> None:
     )
 
 
-def test_nic_of_a_restored_guest_loses_its_bridge_mtu_and_unknown_options() -> None:
+def test_bridge_and_mtu_and_unknown_options_are_stripped_from_the_nic_of_a_restored_guest() -> None:
     card = "macaddr=BC:24:11:00:00:01,model=virtio,link_down=1"
     assert archived_guest(f"net0: bridge=vmbr0,{card},mtu=9000,new=1").cards == {"net0": card}
 

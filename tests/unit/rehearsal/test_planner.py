@@ -93,7 +93,7 @@ def test_backup_stored_only_on_the_failed_host_counts_as_unavailable_for_restore
     assert lost.known
 
 
-def test_guest_is_restored_without_its_dependency_when_both_do_not_fit_in_memory() -> None:
+def test_guest_and_its_dependency_are_restored_separately_if_they_exceed_memory_together() -> None:
     made = planned(room("pve1", memory=3), points=(point("maas"), point("docker1")))
     assert turns(made) == [("pve1", ("maas",)), ("pve1", ("docker1",))]
     assert "maas" in made.turns[1].copies[0].without
@@ -194,7 +194,7 @@ def test_vmids_for_restored_guests_skip_those_of_existing_guests_and_volumes() -
     assert next(free_ids(cluster(), 101)) == 104
 
 
-def test_restore_plan_prefers_a_host_that_opted_in_to_one_with_more_capacity() -> None:
+def test_restore_plan_chooses_an_opted_in_host_over_a_larger_host_that_has_not_opted_in() -> None:
     large = room("pve1").model_copy(update={"willing": False})
     made = planned(large, room("pve2", memory=4))
     assert made.turns[0].host == "pve2"

@@ -114,7 +114,7 @@ def test_allure_environment_lists_a_component_as_real_and_stand_in_if_drills_dif
     assert found["k3s API"] == "stand-in, real"
 
 
-def test_component_description_is_short_in_the_allure_environment_and_full_on_the_page(
+def test_simulated_component_is_marked_in_the_allure_environment_and_detailed_in_the_html(
     tmp_path: Path,
 ) -> None:
     directory = make(tmp_path, told.PASSED)
@@ -144,7 +144,7 @@ def test_allure_environment_categories_and_executor_files_are_written(tmp_path: 
         ("blackstart.drill.DrillUnproven: UNPROVEN fault-bit [pve1]", "Unproven"),
     ],
 )
-def test_first_matching_allure_category_distinguishes_refused_from_broken_drills(
+def test_refused_and_unproven_drills_each_get_their_own_allure_category(
     message: str, category: str
 ) -> None:
     rules = [rule for rule in CATEGORIES if "broken" in rule["matchedStatuses"]]

@@ -106,7 +106,7 @@ def test_link_from_the_overview_opens_the_allure_report(
     assert [name for name, cut_off in names.items() if cut_off] == []
 
 
-def test_other_report_pages_open_in_a_browser_without_a_web_server(
+def test_history_and_evidence_pages_open_in_a_browser_without_a_web_server(
     browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -161,7 +161,7 @@ def test_power_forecast_chart_fits_the_page_and_its_labels_do_not_overlap(
 
 
 @pytest.mark.parametrize("size", [PHONE, SCREEN])
-def test_status_page_lists_services_and_turns_stale(
+def test_open_status_page_changes_from_pass_to_unproven_after_two_days_without_an_update(
     browser: Browser, tmp_path: Path, size: tuple[int, int]
 ) -> None:
     with scripted_home(tmp_path) as home:

@@ -84,7 +84,7 @@ def test_past_drill_is_loaded_with_measurements_guest_configuration_and_forecast
     assert (past.placed, past.settings) == ({"maas": "pve1"}, {"maas": {"startup": "order=1,up=5"}})
 
 
-def test_forecast_uses_only_real_and_readable_drills(tmp_path: Path) -> None:
+def test_past_drills_list_excludes_simulated_incomplete_and_corrupt_drills(tmp_path: Path) -> None:
     first = drill(tmp_path, 1, withheld_s=0.0, steps={STEP: {"of": "another version"}})
     (first / "facts-before.json").write_text("[")
     change(drill(tmp_path, 2, withheld_s=0.0), simulated=True)

@@ -85,7 +85,7 @@ def backdated(chain: Chain, chosen: random.Random) -> None:
 
 
 @pytest.mark.parametrize("edit", [dropped, swapped, renumbered, backdated])
-def test_evidence_verification_detects_any_change_to_the_drill_chain(
+def test_evidence_verification_detects_dropped_swapped_renumbered_or_backdated_drill_entries(
     whole: dict[str, bytes], edit: Edit
 ) -> None:
     """Though the rest of the manifest was made to agree with it."""

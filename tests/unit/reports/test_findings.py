@@ -90,7 +90,7 @@ def test_reworded_finding_keeps_its_identity_and_its_owner() -> None:
     assert [(it.owner, it.due, it.closed) for it in back] == [("anna", None, None)]
 
 
-def test_finding_of_a_failure_only_check_closes_when_it_is_no_longer_reported() -> None:
+def test_finding_absent_from_the_next_run_closes_only_if_its_check_never_reports_passes() -> None:
     gone = said(FAIL).model_copy(update={"check": "acceptance_has_not_expired"})
     both = apply_runs((), [verified(1, gone, said(FAIL))])
     assert [item.claim for item in apply_runs(both, [verified(2)]) if item.closed] == [gone.check]

@@ -63,7 +63,7 @@ def test_drill_prints_one_line_for_each_phase_and_throttles_progress_lines() -> 
         ("my-own a1", "affects: a1"),
     ],
 )
-def test_drill_announces_will_go_down_only_for_a_machine_that_the_fault_stops(
+def test_drill_progress_output_announces_downtime_only_for_faults_that_stop_their_target(
     fault: str, line: str
 ) -> None:
     said: list[str] = []
@@ -74,7 +74,7 @@ def test_drill_announces_will_go_down_only_for_a_machine_that_the_fault_stops(
     assert [it.partition("s  ")[2] for it in said[1:]] == [line, "will go down: a2"]
 
 
-def test_rehearsal_progress_does_not_say_that_a_fault_is_injected() -> None:
+def test_restore_test_progress_messages_describe_restoring_instead_of_fault_injection() -> None:
     said: list[str] = []
     shown = Headlines(Clock(), said.append)
     shown.phase_begin("guard", "rehearsal pve1")

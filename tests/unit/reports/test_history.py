@@ -83,14 +83,14 @@ def test_slow_recoveries_are_flagged_until_five_in_a_row_become_the_new_baseline
     assert [item.usual_s for item in found] == ([240.0] if number <= 5 else [])
 
 
-def test_old_recoveries_are_excluded_from_the_usual_recovery_time() -> None:
+def test_baseline_recovery_time_is_computed_from_only_the_last_twenty_recoveries() -> None:
     """A site that became faster is compared with its last twenty recoveries."""
     times = [*[240.0] * 40, *[100.0] * 20, 180.0]
     (found,) = slower_than_usual([{"a": seconds} for seconds in times])
     assert found.usual_s == 100
 
 
-def test_normal_recovery_between_slow_ones_keeps_the_earlier_baseline() -> None:
+def test_slow_recoveries_do_not_become_the_baseline_when_interleaved_with_normal_ones() -> None:
     times = [240.0, 244.0, 239.0, *[330.0, 330.0, 330.0, 330.0, 241.0] * 4, 330.0]
     (found,) = slower_than_usual([{"a": seconds} for seconds in times])
     assert found.usual_s < 245

@@ -108,7 +108,7 @@ def test_overview_does_not_count_a_target_with_a_broken_probe_as_having_stayed_u
     assert "8 stayed up" in text
 
 
-def test_overview_describes_a_late_recovery_in_text(
+def test_overview_shows_actual_and_allowed_time_when_a_recovery_exceeds_its_time_budget(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     begin = told._begin
@@ -118,7 +118,7 @@ def test_overview_describes_a_late_recovery_in_text(
     assert "Recovered in 83s, TOO LATE: 60s allowed" in text
 
 
-def test_overview_escapes_text_from_the_site(tmp_path: Path) -> None:
+def test_overview_escapes_html_and_control_characters_in_check_results(tmp_path: Path) -> None:
     wrong = Judgement(name="guests-boot", target=ODD, verdict=Verdict.FAIL, reason=ODD)
     make(tmp_path / "drills", Story(extra=(wrong,)))
     result(tmp_path, "check", "failed", ODD)
@@ -138,7 +138,7 @@ def test_overview_shows_fail_if_the_scenario_failed_after_its_drill_passed(tmp_p
     assert "the scenario ended with: the printer is away" in text
 
 
-def test_overview_includes_tests_without_a_drill_and_shows_their_findings_as_failures(
+def test_overview_counts_non_drill_tests_and_lists_the_failed_and_unproven_ones(
     tmp_path: Path,
 ) -> None:
     result(tmp_path, "test_a", "broken", "blackstart.errors.Found: nas1 mounts nothing")

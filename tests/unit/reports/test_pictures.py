@@ -115,7 +115,7 @@ def test_timeline_keeps_its_row_height_with_thirty_rows(tmp_path: Path) -> None:
     assert many - few == pytest.approx(14 * timeline.ROW_IN)
 
 
-def test_recovery_bars_end_at_the_upper_bound_and_show_the_budget(tmp_path: Path) -> None:
+def test_recovery_chart_shows_the_measured_and_the_allowed_recovery_time(tmp_path: Path) -> None:
     directory = make(tmp_path, told.FAILED)
     summary = summarise(directory)
     figure = recovery.figure_of(summary)

@@ -303,7 +303,9 @@ def test_earlier_allure_page_is_kept_when_allure_is_unavailable(
     assert not (out / "drills/gone.html").exists()
 
 
-def test_registry_reachability_check_bypasses_the_npm_cache(tmp_path: Path) -> None:
+def test_allure_install_fails_fast_when_the_npm_registry_is_unreachable_despite_a_warm_cache(
+    tmp_path: Path,
+) -> None:
     script = f"""case "$*" in
 view*--cache=*) echo npm error code ENETUNREACH >&2; exit 1 ;;
 view*) echo {ALLURE_VERSION} ;;

@@ -29,7 +29,7 @@ def terminal(recorded, summary):
     return "\n".join(brief_result_lines(summary, recorded.directory))
 
 
-def test_reports_show_a_service_that_returns_after_the_last_probe(tmp_path):
+def test_reported_recovery_time_includes_a_service_that_recovers_later_than_all_probes(tmp_path):
     recorded, summary = drill(tmp_path, nginx_back(91, 95))
     output = terminal(recorded, summary)
     assert "everything recovered in 95s; last back: nginx on pve1 (91s to 95s)" in output
@@ -43,7 +43,7 @@ def test_reports_show_a_service_that_returns_after_the_last_probe(tmp_path):
     assert past_drill(summary, recorded.directory).measured.seen["services/pve1"].upper_s == 95
 
 
-def test_drill_with_a_lost_service_has_no_recovery_time(tmp_path):
+def test_drill_report_has_no_recovery_time_when_a_service_never_recovers(tmp_path):
     recorded, summary = drill(tmp_path, nginx_back(95, None))
     assert recovery_s(recorded, summary) is None
     assert "nginx on pve1 had not recovered" in key_points_of(recorded, summary).recovery
@@ -79,7 +79,7 @@ def test_terminal_lists_skipped_comparisons_even_for_a_guest_outside_the_drill_t
         ),
     ],
 )
-def test_history_flags_a_slowdown_only_if_it_is_certain_and_measured_the_same_way(
+def test_history_flags_a_slower_recovery_only_beyond_sampling_error_and_among_comparable_drills(
     tmp_path, earlier, newest, comparable, slower
 ):
     for number, services in enumerate([earlier] * 3 + [nginx_back(*newest)]):

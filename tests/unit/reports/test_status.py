@@ -123,7 +123,7 @@ def test_cold_start_blocker_is_shown_as_not_safe_in_a_power_cut():
     assert tiles["pve1"].startswith("No known problem")
 
 
-def test_status_page_does_not_claim_that_a_host_came_back_from_checks_alone():
+def test_status_page_distinguishes_hosts_tested_by_a_drill_from_hosts_checked_without_a_boot():
     verified()
     assert history()[1] == "GO No known problem Checks only: no host was booted."
     drilled(3)
@@ -137,14 +137,14 @@ def test_go_status_shows_the_number_of_open_warnings():
     assert history()[1].endswith("no host was booted. 1 warning is open.")
 
 
-def test_failed_power_forecast_makes_the_status_fail_even_if_verify_passed():
+def test_site_status_fails_on_a_failing_power_outage_forecast_even_if_verify_passed():
     verified()
     assert RACK.supplies
     save_forecast(DRILLS, "rack", power_sites.forecast(power_sites.DEAD_WINDOW.setup()))
     assert history()[1].startswith("FAIL The site is not ready for a power failure")
 
 
-def test_power_forecast_names_each_unreadable_host_once():
+def test_power_outage_forecast_shows_the_error_and_fix_for_each_unreachable_host_once():
     causes = [Cause(it, f"the key of {it} is unknown", f"trust {it}") for it in ("pve1", "pve2")]
     hosts = {cause.name: unreachable(cause) for cause in causes}
     save_forecast(DRILLS, "rack", calculate(power_sites.HEALTHY.document(), hosts))
@@ -173,7 +173,7 @@ def test_twin_result_stays_on_the_status_page_after_runs_without_a_twin():
     assert tile.endswith(f"Twin pass {NOW - timedelta(days=2):%Y-%m-%d} Drill not run")
 
 
-def test_failed_twin_and_its_fix_stay_on_the_status_page_after_a_later_go():
+def test_status_page_keeps_a_twin_failure_and_its_fix_after_verify_passes_without_a_twin():
     failed = finding("pve1", FAIL, loss.BOOTS, fix="update-initramfs -u")
     verified(failed, twins=["pve1"], days_ago=2)
     verified()
@@ -185,14 +185,14 @@ def test_failed_twin_and_its_fix_stay_on_the_status_page_after_a_later_go():
     assert history()[1].startswith("GO ")
 
 
-def test_twin_that_never_started_does_not_count_on_the_status_page():
+def test_status_page_shows_unproven_and_twin_not_run_when_the_twin_never_started():
     verified(finding("pve1", UNPROVEN, loss.BOOTS))
     _, banner, tiles = history()
     assert banner.startswith("UNPROVEN The last verify was incomplete")
     assert "Twin not run" in tiles["pve1"]
 
 
-def test_verification_log_recognises_every_twin_check():
+def test_every_twin_check_name_is_classified_as_originating_from_a_twin():
     assert verifications.TWIN_BOOTS == loss.BOOTS
     assert all(Origin.from_check_name(name) is Origin.TWIN for name in loss.CLAIMS)
 
@@ -223,7 +223,7 @@ def test_passing_checks_do_not_clear_a_failed_drill_from_the_status():
     ],
     ids=["simulated", "no-reboot", "stayed-up", "refused"],
 )
-def test_only_a_real_reboot_counts_as_a_drill_of_the_host(drill):
+def test_host_status_is_drill_not_run_after_a_simulated_refused_or_non_rebooting_drill(drill):
     drilled(1, **drill)
     assert history()[2]["pve1"].endswith("Drill not run")
 
@@ -262,7 +262,7 @@ def test_status_page_escapes_text_from_a_host():
         ([finding("pve1", FAIL, severity=Severity.WARNING), finding("pve2", FAIL)], "CRITICAL"),
     ],
 )
-def test_findings_list_starts_with_the_worst_state(found, word):
+def test_findings_list_headline_is_critical_for_a_failure_but_not_for_a_warning(found, word):
     verified(*found)
     done = CliRunner().invoke(blackstart, ["findings", "list"])
     assert (done.exit_code, done.output.split("  ")[0]) == (0, word)

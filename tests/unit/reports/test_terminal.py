@@ -74,7 +74,7 @@ def test_summary_of_a_refused_drill_gives_the_reason_and_no_measurements(tmp_pat
     assert not [text for text in found if text.startswith(("guests", "outages", "changes"))]
 
 
-def test_more_than_five_refusals_are_counted_not_listed(tmp_path: Path) -> None:
+def test_summary_of_a_refused_drill_lists_five_reasons_and_counts_the_rest(tmp_path: Path) -> None:
     refused = tuple(f"guard{number}: no" for number in range(7))
     found = shown(make(tmp_path, Story(refused=refused)))
     assert len([text for text in found if text.startswith("refused ")]) == 5
@@ -116,7 +116,9 @@ def test_without_a_terminal_there_is_no_colour_and_no_wrapping(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("width", [40, 80])
-def test_narrow_terminal_wraps_under_the_label(tmp_path: Path, width: int) -> None:
+def test_drill_report_wraps_to_the_terminal_width_with_a_hanging_indent(
+    tmp_path: Path, width: int
+) -> None:
     console = Console(file=io.StringIO(), width=width, force_terminal=True, no_color=True)
     found = shown(make(tmp_path, told.PASSED), console)
     plain = [text.replace("\x1b[1m", "").replace("\x1b[0m", "") for text in found]
@@ -154,7 +156,7 @@ def test_terminal_reporter_says_when_the_drill_summary_is_unavailable(tmp_path: 
     assert console.file.getvalue().startswith("error     the result of the drill cannot be shown: ")
 
 
-def test_suggested_next_command_names_the_site_and_no_path_in_a_source_checkout(
+def test_suggested_rerun_command_selects_the_drill_by_name_and_repeats_the_inventory_options(
     tmp_path: Path,
 ) -> None:
     lost = summarise(make(tmp_path, told.PASSED)).model_copy(

@@ -90,7 +90,7 @@ def test_comparison_reports_missing_addresses_routes_and_mounts_on_a_host_withou
         snapshot(state="starting"),
     ],
 )
-def test_missing_item_is_unproven_when_a_twin_cannot_have_it_or_it_was_not_collected(before):
+def test_twin_comparison_is_unproven_for_missing_nfs_vpn_or_wifi_or_an_incomplete_baseline(before):
     (loss,) = losses(before)
     assert loss.lack is not None
 
@@ -200,7 +200,7 @@ def test_failed_unit_is_unproven_only_when_a_twin_limitation_explains_the_failur
     ("device", "kvm", "lack"),
     [("vdb1", False, causes.SLOW), ("vdb1", True, None), ("vdc1", False, None)],
 )
-def test_device_timeout_is_blamed_on_slow_emulation_only_without_kvm_and_if_the_host_has_it(
+def test_device_timeout_is_blamed_on_emulation_only_without_kvm_and_if_the_real_device_exists(
     device, kvm, lack
 ):
     described = parts.host(block_devices=frozenset({"/dev/vdb1"}))
@@ -250,7 +250,7 @@ def test_log_line_with_a_system_error_is_chosen_as_the_cause_over_an_earlier_war
     assert best_line(log) == log[1]
 
 
-def test_console_cause_is_the_failed_mount_line_or_else_the_last_console_line():
+def test_boot_failure_cause_is_the_mount_error_on_the_console_or_else_the_last_console_line():
     errors = [
         "[FAILED] Failed to mount srv-cache.mount - /srv/cache.",
         "[DEPEND] Dependency failed for local-fs.target - Local File Systems.",

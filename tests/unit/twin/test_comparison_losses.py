@@ -43,7 +43,9 @@ WITH_CUSTOM = snapshot().model_copy(update={"custom": {"a": Observed(source="", 
         (replace(baseline(), host=parts.host(architecture=ARM)), USUAL - {MODULES}),
     ],
 )
-def test_twin_check_counts_as_run_only_if_its_part_of_the_host_state_was_read(machine, checks):
+def test_list_of_twin_checks_omits_those_that_are_disabled_or_have_no_baseline_data(
+    machine, checks
+):
     assert machine.checks == checks
 
 
@@ -105,7 +107,7 @@ def with_mount(kind):
         ({"workloads": None}, {"workloads": {}}, {"lack": NOT_COMPARED}),
     ],
 )
-def test_twin_failure_records_whether_it_may_still_recover_and_the_fix_for_the_real_host(
+def test_twin_regression_has_the_expected_subject_status_flags_and_suggested_fix(
     before, twin, expected
 ):
     (loss,), _ = baseline(snapshot(**before)).compare(snapshot(boot_id="twin", **twin))
@@ -117,7 +119,7 @@ def test_failed_unit_is_reported_at_once_even_while_the_twin_is_still_booting():
     assert {it.subject: it.pending for it in found} == {"cron.service": False, "": True}
 
 
-def test_virtual_hosts_are_reported_separately_if_a_twin_limitation_explains_only_one():
+def test_failing_vhost_with_a_backend_outside_the_twin_is_reported_apart_from_other_vhosts():
     def sites(status):
         remote = site(status, ["192.0.2.99:80"], "remote.lan")
         return site(status, ["192.0.2.10:80"]) | site(status, ["127.0.0.1:80"], "b.lan") | remote
@@ -150,7 +152,9 @@ def test_host_that_is_still_booting_is_reported_once(twin, unread):
 
 
 @pytest.mark.parametrize(("unit", "count"), [(DEAD, 1), (DISABLED, 2)])
-def test_dependent_of_a_failed_unit_is_reported_separately_if_it_is_also_disabled(unit, count):
+def test_dependent_of_a_failed_unit_is_reported_separately_only_if_the_dependent_is_disabled(
+    unit, count
+):
     before = snapshot(**cron(RUNNING.model_copy(update={"requires": ("nginx.service",)})))
     twin = snapshot({"nginx.service": FAILED, "cron.service": unit})
     assert len(baseline(before).compare(twin)[0]) == count

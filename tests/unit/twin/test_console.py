@@ -22,12 +22,12 @@ def framebuffer(cells, left=0, top=0):
     return b"P6\n32 64\n255\n" + pixels
 
 
-def test_screen_reader_joins_a_full_width_row_with_the_next_row():
+def test_framebuffer_text_extraction_joins_a_wrapped_line():
     cells = [(0, 0), (0, 1), (0, 2), (0, 3), (1, 0), (2, 0), (2, 2)]
     assert screen.screen_lines(framebuffer(cells)) == ["AAAAA", "A A"]
 
 
-def test_screen_reader_finds_text_offset_from_the_character_grid_only_in_search_mode():
+def test_framebuffer_ocr_finds_text_offset_from_the_character_grid_only_in_search_mode():
     image = framebuffer([(0, 0), (0, 1)], left=3, top=5)
     assert screen.screen_lines(image) == []
     assert screen.screen_lines(image, search=True) == ["AA"]

@@ -77,7 +77,7 @@ def test_twin_summary_lists_what_was_not_compared_on_one_line_per_guest():
     ("loss", "after"),
     [(NOT_STARTED, node(WEB)), (loss_in_container(), node(VM, WEB, inside=BROKEN))],
 )
-def test_twin_and_drill_report_a_lost_guest_with_the_same_item_and_allowlist_path(loss, after):
+def test_twin_and_drill_report_a_failed_guest_under_the_same_name_and_allowlist_key(loss, after):
     (expected,) = assess("nas", node(VM, WEB), after).results()
     (reported,) = hypervisor_trial(loss).losses
     assert (reported.item, reported.path) == (expected.item, expected.path)
@@ -86,7 +86,7 @@ def test_twin_and_drill_report_a_lost_guest_with_the_same_item_and_allowlist_pat
 
 
 @pytest.mark.parametrize("module", [upgrade_findings, change_findings])
-def test_summary_and_json_of_a_modified_twin_count_what_recovered_after_the_change(module):
+def test_twin_report_counts_recovered_units_from_the_boot_after_the_upgrade_or_change(module):
     (loss,), last = BASELINE.compare(BROKEN)
     tried = trial(
         replace(loss, check=UPGRADE_KEEPS),
@@ -105,7 +105,7 @@ def test_summary_and_json_of_a_modified_twin_count_what_recovered_after_the_chan
     assert assess_twin(tried).coverage.came_back["unit"] == 2
 
 
-def test_unmodified_twin_reports_only_one_coverage_summary():
+def test_twin_that_was_not_upgraded_or_modified_has_no_post_change_comparison():
     assert (
         assess_modified_twin(trial(assessment=EQUAL, last=SimpleNamespace(assessment=EQUAL)))
         is None

@@ -63,7 +63,7 @@ def test_block_cache_returns_disk_content_and_picks_up_changed_blocks_only_after
         assert read(cache, 5 * CHUNK, 3) == b"new"
 
 
-def test_block_cache_counts_overlapping_waits_once(image, monkeypatch):
+def test_block_cache_wait_time_does_not_double_count_concurrent_reads(image, monkeypatch):
     clock, reply = SimpleNamespace(monotonic=lambda: 100.0), Future()
     monkeypatch.setattr(blocks, "time", clock)
     with cache_of(image, LocalStreams()) as cache, ThreadPoolExecutor() as pool:

@@ -102,7 +102,7 @@ def test_fix_suggests_a_debug_shell_only_if_login_to_the_twin_succeeded(loss, lo
 
 
 @pytest.mark.parametrize(("server", "fix"), [("store", "--twin-of nas --twin-of store"), ("x", "")])
-def test_twin_drill_is_suggested_for_a_missing_mount_only_if_the_server_can_have_a_twin(
+def test_twin_of_the_nfs_server_is_suggested_for_a_missing_mount_only_if_in_the_inventory(
     server, fix
 ):
     mounts = {"/mnt": Mount(source=f"{server}:/a", type="nfs4")}
@@ -117,7 +117,7 @@ def test_twin_drill_is_suggested_for_a_missing_mount_only_if_the_server_can_have
     assert found.endswith(fix) if fix else not found
 
 
-def test_warnings_and_the_list_of_skipped_comparisons_appear_in_only_one_finding():
+def test_twin_warnings_are_merged_into_one_finding_and_skipped_comparisons_are_listed_once():
     addresses = {f"192.0.2.{it}/24": Interface(name="eth0") for it in (10, 11, 12, 13)}
     _, assessment = BASELINE.compare(states.snapshot(addresses=addresses, mounts=None))
     found = results(assessment=assessment)
@@ -135,7 +135,9 @@ def test_warnings_and_the_list_of_skipped_comparisons_appear_in_only_one_finding
         (replace(FAILED, lack=MINOR), Ending("unproven, because no sensor")),
     ],
 )
-def test_failure_message_includes_the_boot_type_a_consequence_and_any_twin_limitation(loss, text):
+def test_failure_message_notes_power_cut_only_failures_secondary_failures_and_twin_limitations(
+    loss, text
+):
     assert describe(loss) == text
 
 
@@ -179,5 +181,5 @@ def compared(*losses):
         ),
     ],
 )
-def test_summary_counts_the_boots_and_the_items_that_came_back(tried, text):
+def test_twin_summary_counts_the_boots_and_the_recovered_units_ports_and_routes(tried, text):
     assert summary(tried) == Ending(text)

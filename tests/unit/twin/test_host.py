@@ -168,7 +168,9 @@ def test_mount_parser_omits_docker_and_runtime_mounts():
 @pytest.mark.parametrize(
     ("driver", "length"), [("megaraid_sas", 32), ("virtio_scsi", 32), ("uas", 20)]
 )
-def test_long_disk_serial_gets_a_scsi_device_id_or_is_truncated_for_usb(driver, length):
+def test_long_disk_serial_is_truncated_for_usb_but_kept_with_a_short_device_id_for_scsi(
+    driver, length
+):
     serial = "6d09466047a1b2002a3f5c1e0b7d4e91"
     described = parts.host(disks=[host.Disk("sda", 1 << 30, driver, serial=serial)])
     options = hardware.devices(described, [0]).arguments[-1].split(",")
@@ -176,7 +178,7 @@ def test_long_disk_serial_gets_a_scsi_device_id_or_is_truncated_for_usb(driver, 
     assert (f"device_id={serial[:20]}" in options) is (length > 20)
 
 
-def test_by_id_names_of_nvme_and_usb_disks_are_reported_as_missing_in_the_twin_if_configured():
+def test_nvme_and_usb_by_id_paths_used_in_the_host_config_are_reported_as_missing_in_the_twin():
     nvme, usb, sata, unused, absent = (
         f"/dev/disk/by-id/{it}"
         for it in ("nvme-eui.0025", "usb-WD_1-0:0", "ata-A", "nvme-B", "nvme-C")

@@ -80,7 +80,7 @@ def test_stuck_boot_is_unproven_if_the_twin_may_have_caused_it(observed, reason)
     ("reboot", "logged_in", "power_cut_only"),
     [([NGINX], True, False), ([], True, True), ([], False, False)],
 )
-def test_regression_is_marked_power_cut_only_when_a_clean_reboot_does_not_repeat_it(
+def test_regression_is_attributed_to_the_power_cut_if_a_clean_reboot_does_not_reproduce_it(
     reboot, logged_in, power_cut_only
 ):
     (loss,) = judge_trial([NGINX], reboot, logged_in=logged_in)

@@ -56,7 +56,9 @@ def guest(omitted=(), **seen):
         (guest, CLOSED | {"has_answered": True}, "idle_s", IDLE_AT_PROMPT_S),
     ],
 )
-def test_twin_fails_only_after_its_time_limit_has_passed(classify, seen, timer, limit_s):
+def test_stalled_twin_boot_fails_only_after_the_timeout_for_its_boot_stage(
+    classify, seen, timer, limit_s
+):
     at_limit, later = (classify(**seen, **{timer: it}) for it in (limit_s, limit_s + 0.5))
     assert (at_limit, later.lack, later.final) == (None, None, True)
 
@@ -122,7 +124,7 @@ def test_stuck_guest_boot_is_unproven_only_if_a_twin_limitation_could_cause_it(
     assert excuse in loss.lack.reason if excuse else loss.lack is None
 
 
-def test_busy_guest_may_stay_at_its_login_prompt_until_the_boot_timeout():
+def test_busy_guest_at_a_login_prompt_with_a_closed_port_is_not_failed_before_the_timeout():
     assert guest(**CLOSED, prompt_s=AT_PROMPT_S) is None
 
 
@@ -160,7 +162,7 @@ def test_twin_allows_extra_time_only_for_a_service_that_may_still_start(
         (Loss(UNITS, "a", "", pending=True, lack=NO_NAS), False, NO_NAS),
     ],
 )
-def test_missing_service_is_unproven_if_it_was_still_starting_or_the_twin_was_slow(
+def test_unit_still_starting_or_port_closed_in_a_slow_twin_is_unproven_at_the_timeout(
     loss, slow, lack
 ):
     assert judge.excuse_late(loss, slow=slow).lack is lack
@@ -181,7 +183,7 @@ STARTING = replace(FAILED, pending=True)
         (replace(FAILED, final=False, lack=SLOW), Status.FINAL),
     ],
 )
-def test_twin_waits_only_for_a_problem_that_can_resolve_by_itself(loss, status):
+def test_twin_regression_is_classified_as_final_only_if_waiting_cannot_resolve_it(loss, status):
     assert judge.status_of(loss) is status
 
 
@@ -200,7 +202,9 @@ A, B, SPOILT = {"a": FAILED}, {"b": FAILED}, {"a": replace(FAILED, lack=SLOW)}
         ([A, A, SPOILT, A], [], False),
     ],
 )
-def test_twin_boots_again_only_to_confirm_a_failure(boots, known, expected):
+def test_twin_is_booted_again_when_the_last_boot_shows_an_unconfirmed_failure(
+    boots, known, expected
+):
     assert judge.needs_another_boot(boots, known) is expected
 
 
@@ -223,12 +227,16 @@ def test_failure_is_confirmed_only_if_the_last_two_twin_boots_both_fail(boots, f
         (replace(FAILED, cause="syntax error", check=BOOTS), True),
     ],
 )
-def test_clean_reboot_is_skipped_if_it_cannot_change_the_verdict(loss, expected):
+def test_twin_skips_the_clean_reboot_if_a_failure_after_a_power_cut_has_a_known_unrelated_cause(
+    loss, expected
+):
     assert judge.needs_clean_reboot([loss]) is expected
 
 
 @pytest.mark.parametrize("power_cut", [FAILED, replace(FAILED, lack=NO_NAS)])
-def test_power_cut_failure_is_kept_when_the_same_item_is_unproven_after_a_clean_reboot(power_cut):
+def test_twin_reports_the_power_cut_result_of_a_service_that_is_unproven_after_a_clean_reboot(
+    power_cut,
+):
     reboot = replace(FAILED, lack=SLOW)
     assert judge.judge_trial([power_cut], [reboot], logged_in=True) == [power_cut]
 

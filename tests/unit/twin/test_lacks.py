@@ -102,7 +102,9 @@ def test_proxy_error_is_unproven_only_when_a_remote_upstream_is_unreachable(
 
 
 @pytest.mark.parametrize(("upstreams", "lack"), [(LOCAL, None), (REMOTE, NO_NETWORK)])
-def test_error_page_with_status_200_is_attributed_to_a_cause_like_an_http_5xx(upstreams, lack):
+def test_http_200_error_page_is_unproven_with_a_remote_upstream_and_fails_with_a_local_one(
+    upstreams, lack
+):
     ((key, exchange),) = site(200, upstreams).items()
     answer = Answer(status=200, final=200, shows_error=True)
     after = {key: exchange.model_copy(update={"answer": answer})}
@@ -110,7 +112,9 @@ def test_error_page_with_status_200_is_attributed_to_a_cause_like_an_http_5xx(up
     assert loss.lack == lack
 
 
-def test_site_with_a_broken_local_upstream_fails_even_when_a_remote_upstream_is_unproven(tmp_path):
+def test_http_502_in_a_twin_fails_for_a_local_upstream_but_is_unproven_for_a_remote_upstream(
+    tmp_path,
+):
     def sites(status):
         return site(status, REMOTE, "home.lan") | site(status, LOCAL)
 
@@ -155,7 +159,9 @@ def test_http_500_from_an_unknown_backend_is_unproven_if_the_twin_tried_to_reach
     assert (loss.lack and loss.lack.reason) == reason
 
 
-def test_timeout_only_from_the_network_is_not_blamed_on_the_speed_of_the_twin(tmp_path):
+def test_external_request_timeout_is_not_a_twin_limitation_when_the_local_request_succeeds(
+    tmp_path,
+):
     def with_outside(status):
         ((key, exchange),) = site(status).items()
         return site(200) | {f"{key} from the network": exchange}
@@ -166,7 +172,7 @@ def test_timeout_only_from_the_network_is_not_blamed_on_the_speed_of_the_twin(tm
 
 
 @pytest.mark.parametrize(("upstreams", "status", "lack"), [((), 404, NO_NAS), (LOCAL, 502, None)])
-def test_web_root_on_a_nas_makes_a_404_unproven_but_not_a_502_from_a_local_upstream(
+def test_missing_nas_web_root_is_a_twin_limitation_for_a_404_but_not_for_a_local_upstream_502(
     upstreams, status, lack
 ):
     before = snapshot(answers=site(200, upstreams), directories={"root": MEDIA})
@@ -247,7 +253,9 @@ def test_missing_routing_policy_rule_is_unproven_only_when_a_vpn_is_down_in_the_
 @pytest.mark.parametrize(
     ("unit", "lack"), [("wg-quick@wg0.service", NO_NETWORK), ("app.service", None)]
 )
-def test_missing_nat_rule_is_unproven_only_when_the_unproven_unit_is_a_network_daemon(unit, lack):
+def test_missing_nat_rule_is_blamed_on_an_unproven_wireguard_unit_but_not_on_an_app_unit(
+    unit, lack
+):
     nat = Firewall(chains={"ip nat postrouting": ("ip saddr 10.8.0.0/24 masquerade",)})
     before = snapshot({unit: RUNNING}, firewall=nat)
     failed, rule = losses(before, units={unit: FAILED}, firewall=Firewall())
@@ -270,7 +278,7 @@ def test_allowlist_entry_for_a_unit_also_covers_its_http_errors_until_the_entry_
 
 
 @pytest.mark.parametrize(("upstreams", "count"), [(LOCAL, 1), (REMOTE, 2)])
-def test_failed_service_probe_is_merged_with_a_finding_on_its_port_unless_that_is_unproven(
+def test_failed_probe_is_merged_with_a_failure_on_the_same_port_but_not_with_an_unproven_result(
     upstreams, count
 ):
     found = losses(snapshot(answers=site(200, upstreams)), answers=site(502, upstreams))

@@ -119,7 +119,7 @@ def writes(machine):
     return machine.execute("query-blockstats")[0]["stats"]["wr_operations"]
 
 
-def test_a_twin_that_reboots_stops_and_can_be_restarted(qemu, image):
+def test_twin_vm_stops_when_its_os_reboots_and_can_then_be_restarted(qemu, image):
     with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
         for _ in range(2):
             wait_for_prompt(machine)

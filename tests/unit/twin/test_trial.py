@@ -185,7 +185,7 @@ def twin_with_slow_disks(*boots):
         ([(90, BROKEN), (0, HEALTHY), (0, BROKEN), (0, BROKEN)], "no-go"),
     ],
 )
-def test_failure_is_blamed_on_slow_disks_only_if_no_boot_with_fast_disks_shows_it(
+def test_failure_in_a_twin_with_slow_disks_is_ignored_only_if_boots_with_fast_disks_are_healthy(
     run, boots, verdict
 ):
     assert decision(run(twin_with_slow_disks(*boots))[1]) == verdict
@@ -197,7 +197,7 @@ def test_failure_in_only_one_boot_prints_the_command_that_repeats_the_test(run):
     assert once.fix == "repeat the test while both machines are idle: verify"
 
 
-def test_failure_during_slow_disk_reads_is_reported_but_hides_no_later_failure(run):
+def test_failure_in_a_twin_with_slow_disks_is_reported_and_counts_as_new_in_a_later_twin(run):
     result, found = run(twin_with_slow_disks((90, BROKEN)))
     (warning,) = (it for it in found if "nginx.service" in it.problem)
     assert warning.problem.startswith("in one boot, nginx.service has failed")
@@ -212,7 +212,7 @@ def test_service_that_fails_within_the_stability_period_is_no_go(run):
 
 
 @pytest.mark.parametrize(("ready_s", "word"), [(150, "go"), (400, "no-go")])
-def test_twin_is_go_when_a_service_warms_up_in_150_seconds_and_no_go_at_400_seconds(
+def test_twin_passes_if_a_service_is_ready_after_150_seconds_and_fails_if_after_400(
     run, ready_s, word
 ):
     twin = ScriptedTwin(lambda seconds: WARMING if seconds < ready_s else HEALTHY)
@@ -221,7 +221,7 @@ def test_twin_is_go_when_a_service_warms_up_in_150_seconds_and_no_go_at_400_seco
     assert sum(last for _, last in twin.reads) == (0 if word == "go" else len(result.boots))
 
 
-def test_vm_outside_libvirt_and_proxmox_is_unproven_and_can_be_accepted_by_name(run, monkeypatch):
+def test_vm_not_managed_by_libvirt_or_proxmox_is_unproven_unless_exempted_by_name(run, monkeypatch):
     monkeypatch.setattr(survey, "read", lambda *_: survey.Survey())
     running = Observed(source="test", value=("virtual machine mail", "virtual machine web"))
     host = HEALTHY.model_copy(update={"guests": running})
@@ -240,7 +240,7 @@ def test_unbootable_twin_is_no_go(run):
     assert "no init found" in found[0].problem
 
 
-def test_aborted_trial_is_reported_as_unproven(run):
+def test_aborted_twin_boot_is_reported_as_unproven(run):
     def abort(_seconds):
         raise Unproven("the host has rebooted")
 

@@ -89,7 +89,7 @@ def test_twin_decision_is_no_go_for_a_failure_unproven_for_a_limitation_and_othe
     assert decision(findings_of(*losses)) == word
 
 
-def test_power_cut_only_failure_is_no_go_for_a_cold_start_but_go_by_default():
+def test_failure_seen_only_after_a_power_cut_is_no_go_for_a_cold_start_but_go_by_default():
     found = findings_of(replace(NGINX, power_cut_only=True))
     assert (decision(found), decision(found, "cold-start")) == ("go", "no-go")
 
@@ -100,7 +100,7 @@ def test_decision_stays_no_go_for_a_real_failure_when_twin_limitations_are_accep
     assert decision(findings_of(OFFLINE, APACHE), accept=accept) == "no-go"
 
 
-def test_failure_in_one_of_two_boots_stays_unproven_when_twin_limitations_are_accepted():
+def test_failure_in_one_of_two_boots_stays_unproven_when_an_incomplete_twin_is_allowlisted():
     accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
     outcomes = iter([Outcome((NGINX,)), Outcome()])
     assert (

@@ -234,7 +234,7 @@ class TestRealApt:
             "upgrade_keeps_changed_configuration",
         }
 
-    def test_routine_apt_upgrade_passes_all_checks_and_stale_package_lists_are_an_error(
+    def test_pending_apt_update_passes_pre_upgrade_checks_and_stale_apt_lists_give_an_error(
         self, tmp_path: Path
     ) -> None:
         debian = Debian(tmp_path)

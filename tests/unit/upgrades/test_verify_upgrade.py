@@ -207,7 +207,7 @@ def test_damaged_pre_upgrade_state_is_neither_used_nor_overwritten(content: str)
     ],
     ids=["upgraded", "read in part", "booting", "away"],
 )
-def test_repeated_verify_before_upgrade_keeps_the_first_baseline_if_the_host_changed(
+def test_pre_upgrade_baseline_is_not_overwritten_if_the_host_has_changed_or_is_unreadable(
     later: HostReading,
 ) -> None:
     before(reading())
@@ -216,7 +216,9 @@ def test_repeated_verify_before_upgrade_keeps_the_first_baseline_if_the_host_cha
     assert FILE.read_text() == kept
 
 
-def test_pre_upgrade_baseline_is_replaced_if_unchanged_or_a_day_after_a_passed_upgrade() -> None:
+def test_pre_upgrade_baseline_is_kept_just_after_a_passed_upgrade_and_replaced_a_day_later() -> (
+    None
+):
     def taken() -> datetime:
         return datetime.fromisoformat(json.loads(FILE.read_text())["taken_at"])
 
@@ -338,7 +340,9 @@ def test_upgrade_steps_have_sudo_unless_the_login_is_root(tmp_path, user, sudo) 
     assert f"on box: {sudo}apt-get dist-upgrade && {sudo}systemctl reboot" in text(run)
 
 
-def test_kernel_missing_from_the_boot_menu_gives_a_rollback_warning(tmp_path: Path) -> None:
+def test_pre_upgrade_rollback_check_warns_if_the_running_kernel_is_not_in_the_boot_menu(
+    tmp_path: Path,
+) -> None:
     host = host_with(tmp_path, grub(NEW))
     assert wrong(before(host)) == [("way_back_is_open", "fail", "warning")]
     assert kernel_rollback(host, RUNNING).repair == "grub-mkconfig -o /boot/grub/grub.cfg"

@@ -14,7 +14,7 @@ from blackstart.errors import Found
     ("failures", "raised", "reached"),
     [(["a", "b"], "a", 2), (["a", "ac", "b"], "ac", 2), (["", "a"], "", 1), (["c", "a"], "c", 1)],
 )
-def test_check_continues_after_an_accepted_failure_and_raises_it_only_if_no_other_follows(
+def test_failure_with_a_risk_acceptance_is_deferred_and_any_other_failure_is_raised_immediately(
     failures, raised, reached
 ):
     tested = []
@@ -42,6 +42,8 @@ def test_skipping_a_check_does_not_hide_its_earlier_accepted_failure(items, erro
 
 
 @pytest.mark.parametrize(("wrong", "listed"), [("ab", ["b"]), ("a", ["a"])])
-def test_failure_message_lists_accepted_items_only_if_no_unaccepted_item_fails(wrong, listed):
+def test_failures_with_a_risk_acceptance_are_listed_only_if_there_are_no_other_failures(
+    wrong, listed
+):
     with deferring_accepted({"a"}):
         assert unaccepted_or_all(wrong, str) == listed

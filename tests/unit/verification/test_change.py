@@ -37,7 +37,7 @@ def test_explain_command_succeeds_after_a_change_script_was_tested_in_a_vm_clone
 
 
 @pytest.mark.parametrize(("harms", "exit_code"), [("cold-start", 0), ("reboot:nas", 3)])
-def test_change_script_verdict_counts_reboot_checks_but_ignores_cold_start_checks(
+def test_verify_with_a_change_script_ignores_findings_that_affect_only_cold_starts(
     home, harms, exit_code
 ):
     script = home.path / "change.sh"

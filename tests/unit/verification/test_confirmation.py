@@ -26,7 +26,7 @@ def test_service_that_crashes_after_a_go_verdict_marks_the_reboot_as_failed(home
     assert "2 of 3 units came back" in home.run("history").output
 
 
-def test_service_that_the_owner_stops_after_a_go_is_a_warning_until_it_runs_again(home):
+def test_verify_passes_and_reports_a_deliberately_stopped_service_until_it_is_restarted(home):
     home.run("verify")
     home.reboot()
     home.run("verify")
@@ -39,7 +39,7 @@ def test_service_that_the_owner_stops_after_a_go_is_a_warning_until_it_runs_agai
 
 
 @pytest.mark.parametrize(("ended_at_s", "is_loss"), [(1800, True), (1900, False), (None, False)])
-def test_later_verify_blames_the_reboot_only_for_services_that_ended_within_30_minutes(
+def test_verify_blames_a_service_failure_on_the_reboot_only_within_30_minutes_of_boot(
     monkeypatch, ended_at_s, is_loss
 ):
     host, running = Host(monkeypatch), state(**units({"a.service": unit(age_s=100)}))
@@ -88,7 +88,7 @@ def test_reboot_summary_lists_the_failures_that_were_accepted_since_the_reboot(h
     assert re.match(rf"GO .*real reboot.*\nreboot .*\n +accepted since then: units/{NGINX}", text)
 
 
-def test_accepting_an_unknown_path_is_an_error_that_lists_the_open_failures(home):
+def test_verify_accept_with_an_unknown_failure_id_raises_a_usage_error_listing_valid_ids(home):
     home.run("verify")
     home.broken.add(NGINX)
     home.reboot()
@@ -97,7 +97,7 @@ def test_accepting_an_unknown_path_is_an_error_that_lists_the_open_failures(home
         home.run("verify --accept nginx")
 
 
-def test_services_lost_in_a_reboot_are_listed_before_failed_checks(home):
+def test_verify_lists_a_service_that_is_down_after_a_reboot_before_other_failed_checks(home):
     home.run("verify")
     home.broken.add(NGINX)
     home.more = [finding(f"check_{number}", "fail", "would not start") for number in range(6)]

@@ -59,7 +59,7 @@ def recorded(*runs, **stored):
     return book
 
 
-def test_running_items_include_long_running_units_mounts_and_running_containers():
+def test_running_services_and_mounts_are_listed_without_failed_or_transient_ones():
     docker = {
         it: Container(name=it, image="", image_id="", status=it) for it in ("running", "dead")
     }
@@ -139,14 +139,14 @@ def loss(verdict=FAIL, **more):
         (failure(B), [run(PASSES, loss(), state=BOTH)], False),
     ],
 )
-def test_passing_check_does_not_close_a_finding_while_a_service_lost_in_a_reboot_is_down(
+def test_passing_check_does_not_close_a_finding_while_the_service_is_down_after_a_reboot(
     first, later, stays_open
 ):
     item = recorded(run(first, state=BOTH), *later).findings[0]
     assert (item.closed is None, item.details.vanished) == (stays_open, stays_open)
 
 
-def test_new_failure_message_replaces_the_stored_one_even_while_a_reboot_loss_is_open():
+def test_finding_message_is_updated_even_if_the_same_run_reports_a_post_reboot_regression():
     book = recorded(run(failure()), run(failure(problem="new"), loss()))
     assert book.findings[0].problem == "new"
 
@@ -184,7 +184,7 @@ def test_accepting_a_whole_check_warns_when_that_hides_a_new_failure(
 
 
 @pytest.mark.parametrize(("items", "fix"), [((B,), Ending("each `item:`")), ((), "own fix")])
-def test_warning_about_a_hidden_failure_suggests_per_item_acceptance_only_if_it_has_items(
+def test_warning_about_failures_masked_by_risk_acceptance_suggests_the_item_key_if_applicable(
     items, fix
 ):
     second = failure(*items, problem="new", fix="own fix", touches=("x",))
@@ -192,7 +192,7 @@ def test_warning_about_a_hidden_failure_suggests_per_item_acceptance_only_if_it_
     assert (found.fix, found.touches) == (fix, ("x",))
 
 
-def test_accepted_check_with_a_closed_finding_gives_no_hidden_failure_warning():
+def test_risk_acceptance_for_a_check_causes_no_warning_when_the_checks_finding_is_closed():
     item = stored("verify", "check", known=()).model_copy(update={"closed": day(0)})
     assert recorded(run(accept=[accept()]), findings=[item]).open_findings == ()
 
@@ -203,7 +203,7 @@ def stored(source, claim, target="nas", problem=f"{A} is lost", **details):
     return Deficiency(**usual, **times, details=Details(**details))
 
 
-def test_findings_in_format_1_get_their_items_from_their_message_text():
+def test_newly_suppressed_failure_is_detected_by_comparing_with_a_legacy_finding_message():
     earlier = [stored("verify", "check")]
     book = recorded(run(failure(A, B), accept=[accept()]), findings=earlier)
     assert book.findings[-1].problem == Ending(f"now also hides {B}")
@@ -276,13 +276,15 @@ def test_twin_or_drill_finding_is_closed_only_by_a_later_boot_that_proves_the_fi
     assert book.findings[0].closed_by == closed_by
 
 
-def test_findings_record_keeps_recent_boots_without_duplicates_and_the_latest_run_time():
+def test_findings_file_keeps_a_bounded_deduplicated_boot_list_and_the_newest_verify_timestamp():
     boots = [boot(boot_id=str(it)) for it in range(MAX_BOOTS)]
     book = recorded(run(boot=boot()), run(boot=boot()), run(at=day(0)), boots=boots)
     assert (book.boots, book.verified) == ((*boots[1:], boot()), day(2))
 
 
 @pytest.mark.parametrize(("whole", "is_closed"), [(True, True), (False, False)])
-def test_finding_of_a_failure_only_check_is_closed_only_by_a_run_of_all_checks(whole, is_closed):
+def test_finding_that_is_no_longer_reported_is_closed_by_a_full_run_but_not_a_partial_run(
+    whole, is_closed
+):
     book = recorded(run(failure(check="declaration_is_needed")), run(whole=whole))
     assert bool(book.findings[0].closed) is is_closed

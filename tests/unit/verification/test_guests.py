@@ -38,13 +38,13 @@ def test_manually_restarted_guest_still_fails_until_the_services_inside_run_agai
     assert runs(rebooted(container(), inside=SERVING)) == []
 
 
-def test_unproven_vm_boot_is_reported_on_every_run_until_accepted(runs):
+def test_unproven_vm_boot_is_reported_on_every_run_until_the_user_acknowledges_the_finding(runs):
     silent, path = rebooted(vm(BIOS)), "hosts/nas/guests/nas/boot"
     assert runs(silent, node(vm(BIOS))) == runs(silent) == [("unproven", path)]
     assert runs(silent, accepted=[path]) == runs(silent) == []
 
 
-def test_fix_for_a_deliberately_stopped_unit_in_a_guest_is_a_command_for_the_hypervisor(
+def test_unit_stopped_deliberately_in_an_lxc_guest_fails_verify_with_a_pct_exec_fix(
     runs, monkeypatch
 ):
     previous = PreviousBoot(units=frozenset({"nginx.service"}))

@@ -18,7 +18,7 @@ def after(home):
     return done.exit_code, done.output
 
 
-def test_healthy_peer_of_a_rebooted_host_is_counted_in_the_text_and_json_output(home, app):
+def test_reboot_report_gives_the_recovered_unit_count_of_a_peer_host_in_text_and_json(home, app):
     home.run("verify --before reboot:nas")
     home.reboot()
     code, text = after(home)
@@ -28,7 +28,7 @@ def test_healthy_peer_of_a_rebooted_host_is_counted_in_the_text_and_json_output(
 
 
 @pytest.mark.parametrize("watch_runs", ["never", "before the reboot", "after the reboot"])
-def test_service_lost_on_a_peer_host_during_a_planned_reboot_blocks_until_repaired(
+def test_verify_fails_until_a_service_that_stopped_on_a_peer_of_the_rebooted_host_is_fixed(
     home, app, watch_runs
 ):
     home.run("verify --before reboot:nas")
@@ -45,7 +45,9 @@ def test_service_lost_on_a_peer_host_during_a_planned_reboot_blocks_until_repair
     assert after(home)[0] == 0
 
 
-def test_watch_warns_of_a_service_lost_on_a_peer_host_even_if_it_ran_during_the_reboot(home, app):
+def test_watch_warns_after_a_reboot_of_a_service_that_stopped_on_another_host_in_the_downtime(
+    home, app
+):
     home.watch()
     home.reachable = False
     app.running.remove(PHOTOS)
@@ -73,7 +75,7 @@ def test_service_stopped_on_purpose_on_another_host_is_a_warning_with_a_start_co
 
 
 @pytest.mark.parametrize("returns", [True, False])
-def test_peer_host_that_was_unreachable_before_the_reboot_is_listed_but_does_not_block(
+def test_verify_passes_and_lists_a_peer_unreachable_before_the_reboot_as_not_compared(
     home, app, returns
 ):
     home.run("verify")
@@ -85,7 +87,9 @@ def test_peer_host_that_was_unreachable_before_the_reboot_is_listed_but_does_not
     assert (code, "not compared: app: it was not read before the reboot" in text) == (0, True)
 
 
-def test_peer_host_that_becomes_unreachable_blocks_and_is_compared_when_it_returns(home, app):
+def test_verify_after_reboot_fails_while_a_peer_host_is_unreachable_and_passes_once_reachable(
+    home, app
+):
     home.run("verify --before reboot:nas")
     home.reboot()
     app.reachable = False
@@ -96,7 +100,9 @@ def test_peer_host_that_becomes_unreachable_blocks_and_is_compared_when_it_retur
     assert (code, "neighbour app: 3 units came back" in text) == (0, True)
 
 
-def test_service_lost_on_a_peer_host_that_also_rebooted_is_a_blocker(home, app):
+def test_verify_after_reboot_fails_when_a_service_is_down_on_another_host_that_also_rebooted(
+    home, app
+):
     home.run("verify --before reboot:nas")
     app.broken.add(PHOTOS)
     home.reboot()

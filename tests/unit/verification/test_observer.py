@@ -93,7 +93,7 @@ def host(monkeypatch):
     return Host(monkeypatch)
 
 
-def test_boot_budget_comes_from_the_inventory_entry_of_the_node_or_guest():
+def test_maximum_allowed_boot_time_comes_from_the_inventory_entry_of_the_node_or_guest():
     assert [boot_budget_s(site(), it) for it in ("nas", "box")] == [10, 60]
 
 
@@ -132,7 +132,7 @@ def test_reboot_gets_no_verdict_while_a_service_is_starting_within_the_boot_budg
     assert host.lines == [Ending(f"{A} is still activating")]
 
 
-def test_service_still_missing_from_an_earlier_reboot_fails_without_a_recovery_wait(host):
+def test_service_still_down_since_an_earlier_reboot_is_reported_as_failed_without_waiting(host):
     good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
     seen = host.observe(host_state("activating", "failed"), 0, [good], snapshot(boot_id="new"))
     assert [(it.verdict, it.items) for it in seen.findings] == [("fail", (A,))]
@@ -140,7 +140,7 @@ def test_service_still_missing_from_an_earlier_reboot_fails_without_a_recovery_w
 
 
 @pytest.mark.parametrize(("is_awaited", "severity"), [(True, "critical"), (False, "warning")])
-def test_unreadable_host_state_is_a_blocker_only_for_verify_after_reboot(
+def test_unreadable_host_state_is_critical_in_verify_after_reboot_and_otherwise_a_warning(
     host, is_awaited, severity
 ):
     unread = UNREAD.model_copy(update={"mounts": UNREAD.ports})
@@ -166,7 +166,7 @@ def test_unreadable_host_state_is_a_blocker_only_for_verify_after_reboot(
         ((f"units/{A}",), SECOND, UNREAD, []),
     ],
 )
-def test_pre_reboot_baseline_is_kept_while_an_item_is_missing_or_recently_unreadable(
+def test_pre_reboot_baseline_is_kept_while_a_regression_or_recent_read_error_persists(
     host, missing, age, found, left
 ):
     good = GoodState(snapshot=snapshot(), judged_at=age and NOW - age, missing=missing)
@@ -219,7 +219,7 @@ def test_stopped_service_is_only_a_warning_if_the_owner_stopped_it_before_the_re
         ),
     ],
 )
-def test_reboot_passes_only_if_something_was_compared_and_nothing_is_missing(
+def test_reboot_passes_only_with_a_nonempty_baseline_whose_units_and_ports_all_recover(
     host, before, found, verdict, summary
 ):
     boot = host.observe(found, latest=before).memory.boot
@@ -249,7 +249,9 @@ def test_second_reboot_fails_while_a_service_lost_in_the_first_is_still_missing(
 
 
 @pytest.mark.parametrize(("age_s", "late"), [(700, ()), (699, (A, "db-1", "web-1")), (None, ())])
-def test_service_that_started_after_the_boot_budget_is_not_proven(host, age_s, late):
+def test_autostart_is_unproven_for_a_service_that_started_over_300_seconds_after_boot(
+    host, age_s, late
+):
     aged = dict.fromkeys((A, "new.service", "idle.service"), unit(age_s=age_s))
     aged["idle.socket"] = unit(triggers=("idle.service",))
     before = state(**units(dict.fromkeys((A, "idle.service"), unit())), **docker("running"))
@@ -298,17 +300,19 @@ def test_host_state_is_not_saved_during_a_boot_or_if_parts_have_become_unreadabl
         (current(host_state(guests=("container 1",))), ["held", None, "again"]),
     ],
 )
-def test_host_state_is_read_a_second_time_only_if_some_values_may_be_unstable(host, latest, reads):
+def test_host_state_is_reread_unless_a_previous_state_has_stable_values_and_the_same_guests(
+    host, latest, reads
+):
     seen = host.observe(host_state(guests=()), latest=latest)
     assert (host.reads, seen.memory.services) == (reads, {A: NOW - SECOND, B: NOW})
 
 
-def test_all_stored_baselines_are_kept_while_services_are_still_starting(host):
+def test_baselines_of_earlier_boots_are_not_discarded_while_the_host_is_still_booting(host):
     seen = host.observe(STARTING, 0, [GoodState(snapshot=snapshot(boot_id="older"))])
     assert [it.snapshot.boot_id for it in seen.memory.good] == ["older", "old"]
 
 
-def test_item_that_two_reboots_have_lost_is_reported_once(host):
+def test_failed_unit_is_reported_once_when_it_regressed_against_two_stored_baselines(host):
     good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",))
     without_port = host_state(ports=Ports(listeners={}))
     found = host_state("failed", ports=Ports(listeners={}))

@@ -38,7 +38,7 @@ def test_status_banner_after_a_successful_reboot_also_shows_the_number_of_warnin
     assert banner.endswith("came back from a real reboot 1 warning is open.")
 
 
-def test_status_page_blames_the_broken_service_not_one_named_in_a_file_path(home):
+def test_status_page_does_not_mark_a_service_broken_because_a_path_in_an_error_has_its_name(home):
     problem = "nginx: port 80 answered 200, and now 502 (edited: /etc/nginx/photos.conf)"
     home.more = [
         finding(CAME_BACK, Verdict.FAIL, problem, items=("80/tcp http /",), services=(NGINX,))
@@ -50,7 +50,7 @@ def test_status_page_blames_the_broken_service_not_one_named_in_a_file_path(home
     }
 
 
-def test_status_page_does_not_blame_a_service_whose_name_is_a_word_of_a_message(home):
+def test_status_page_does_not_mark_a_service_broken_because_an_unrelated_error_has_its_name(home):
     home.more = [finding("own", Verdict.FAIL, "cannot open photos directory")]
     assert services(home)["photos"] == "running; checks only"
 

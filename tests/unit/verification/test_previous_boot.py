@@ -46,7 +46,7 @@ def parsed(items=ITEMS, **output):
     ],
     ids=["stopped", "restarted", "shutdown", "at boot", "later", "exited", "bound", "both stopped"],
 )
-def test_unit_counts_as_deliberately_stopped_only_if_the_stop_was_requested(
+def test_unit_stop_is_deliberate_unless_caused_by_boot_shutdown_restart_exit_or_a_dependency(
     marker, events, is_deliberate
 ):
     assert bool(parsed(shutdown=[entry(110), marker], units=events).units) is is_deliberate
@@ -106,7 +106,7 @@ def test_missing_container_counts_as_deliberately_removed_only_with_evidence_of_
 
 
 @pytest.mark.parametrize(("restart", "is_deliberate"), [("always", True), ("remove", False)])
-def test_container_missing_on_a_peer_host_counts_as_removed_unless_it_has_auto_remove(
+def test_missing_container_counts_as_deliberately_deleted_unless_it_has_auto_remove(
     restart, is_deliberate
 ):
     items = LostItems(400, 400, {}, [WEB.model_copy(update={"restart": restart})])

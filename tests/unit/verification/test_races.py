@@ -41,7 +41,9 @@ def open_races():
     return sorted(race.consumer for item in book().open_findings for race in item.details.races)
 
 
-def test_boot_race_fails_the_run_that_finds_it_and_later_blocks_only_a_cold_start(home):
+def test_boot_race_fails_verify_when_found_then_blocks_a_cold_start_but_only_warns_for_a_reboot(
+    home,
+):
     result = run_races(home, PHOTOS)
     assert result.exit_code == 1
     assert (
@@ -80,7 +82,7 @@ def test_boot_race_finding_stays_open_after_a_passing_reboot_twin_run_or_drill(h
         ((), {"survived": (NGINX, PHOTOS), "is_of_change": True}, [NGINX, PHOTOS]),
     ],
 )
-def test_later_race_test_closes_only_the_findings_of_services_that_recovered(
+def test_rerun_of_the_boot_race_test_closes_findings_only_for_services_that_now_pass(
     home, lost, fields, remaining
 ):
     run_races(home, NGINX, PHOTOS)
@@ -89,7 +91,7 @@ def test_later_race_test_closes_only_the_findings_of_services_that_recovered(
     assert home.run(COLD_START).output.count("does not recover") == len(remaining)
 
 
-def test_boot_race_found_in_a_modified_twin_is_not_saved_as_a_finding(home):
+def test_boot_race_found_while_testing_a_proposed_change_fails_the_run_but_is_not_saved(home):
     assert run_races(home, PHOTOS, survived=(NGINX,), is_of_change=True).exit_code == 1
     assert (open_races(), book().survived) == ([], {})
 
@@ -145,7 +147,7 @@ def test_findings_file_in_format_3_is_migrated_to_format_4_to_store_race_results
 
 
 @pytest.mark.parametrize("races", [False, True])
-def test_open_boot_race_makes_the_watch_repeat_only_twins_that_test_races(home, races):
+def test_unfixed_boot_race_schedules_another_twin_run_only_if_race_testing_is_enabled(home, races):
     run_races(home, PHOTOS)
     now = datetime.now(UTC)
     twins = {"nas": TwinResult(booted=now - timedelta(days=8), digest="same")}

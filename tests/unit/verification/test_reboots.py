@@ -31,7 +31,7 @@ def test_watch_sends_one_notification_for_a_reboot_after_which_all_services_retu
     assert home.watch() == ""
 
 
-def test_service_lost_in_a_reboot_stays_no_go_across_further_reboots_until_repaired(home):
+def test_verdict_stays_no_go_across_reboots_until_a_service_that_failed_at_boot_is_fixed(home):
     home.watch()
     home.broken.add(NGINX)
     home.reboot(clean=False)
@@ -62,7 +62,7 @@ def test_verify_is_unproven_while_a_host_boots_and_fails_later_if_a_service_is_m
     assert home.run("verify").exit_code == 1
 
 
-def test_verify_reads_an_unchanged_host_once_and_not_at_all_with_the_no_state_flag(home):
+def test_verify_collects_unchanged_host_state_once_per_run_and_never_with_the_no_state_flag(home):
     home.run("verify")
     home.reads = 0
     home.run("verify")
@@ -86,7 +86,7 @@ def test_detected_reboot_triggers_verification_until_a_run_has_evaluated_it(home
 
 
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
-def test_verify_after_reboot_passes_only_if_the_host_rebooted_and_all_services_returned(
+def test_verify_after_reboot_passes_only_if_the_host_rebooted_and_all_services_recovered(
     home, hosts
 ):
     def verify(options):
@@ -144,7 +144,7 @@ def test_watch_retries_a_tcp_service_that_is_not_yet_listening_after_a_reboot(ho
         assert home.watch().startswith("GO rack: nas rebooted at ")
 
 
-def test_boot_failure_seen_in_a_vm_clone_stays_open_if_the_service_starts_long_after_boot(home):
+def test_twin_finding_stays_open_if_the_service_starts_long_after_a_real_reboot(home):
     home.broken.add(NGINX)
     home.run("verify --twin")
     home.reboot()
@@ -216,7 +216,7 @@ def test_verification_after_a_reboot_waits_briefly_for_other_hosts_to_return(hom
 
 
 @pytest.mark.parametrize(("shutdown_s", "verdict"), [(900, None), (2000, "unproven")])
-def test_slow_shutdown_does_not_use_up_the_boot_budget(monkeypatch, shutdown_s, verdict):
+def test_slow_shutdown_does_not_count_toward_the_boot_timeout(monkeypatch, shutdown_s, verdict):
     def read_boot(*_):
         is_stopping = clock.now < shutdown_s
         return Boot("old" if is_stopping else "new", NOW, is_stopping=is_stopping)

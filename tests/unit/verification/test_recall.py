@@ -66,7 +66,9 @@ INVENTORY, DRILLS = Inventory.model_validate(SITE), Path("drills")
         (stored("test_upgrade[a]", "b"), "", ["rehearse --upgrade --arm rack...", ""]),
     ],
 )
-def test_stored_failure_comes_with_the_commands_that_test_and_close_it(item, hosts, notes):
+def test_failure_from_an_earlier_run_lists_commands_to_rerun_the_check_and_close_the_finding(
+    item, hosts, notes
+):
     (found,) = recall.with_open_failures([], [item], INVENTORY, day(2), hosts)
     assert found.notes == tuple(map(Ending, notes))
 
@@ -88,7 +90,7 @@ def test_stored_failure_comes_with_the_commands_that_test_and_close_it(item, hos
         (CAME_BACK, finding(CAME_BACK, Verdict.UNPROVEN), [("unproven", False), ("fail", True)]),
     ],
 )
-def test_stored_open_failure_overrides_a_passing_result_and_is_not_shown_twice(
+def test_unresolved_failure_from_an_earlier_run_is_reported_once_even_if_the_check_now_passes(
     check, current, expected
 ):
     item = stored("verify", check, results=(failure(check=check),))
@@ -120,7 +122,7 @@ def test_unreverted_fault_is_found_from_another_inventory_with_the_same_ssh_host
     ] * count
 
 
-def test_damaged_journal_makes_the_site_unproven(home):
+def test_check_for_unreverted_faults_is_unproven_when_a_drill_log_is_corrupt(home):
     write(DRILLS / "a", planned())
     assert [it.verdict for it in recall.open_fault_findings(INVENTORY, DRILLS)] == ["unproven"]
 
@@ -176,7 +178,7 @@ def test_concurrent_verify_runs_keep_the_host_state_that_was_read_last(home, fir
     assert (found.latest.boot_id, found.planned.boot_id) == (kept, "plan")
 
 
-def test_verify_without_an_inventory_stores_only_reboot_and_twin_findings_for_each_host(home):
+def test_per_host_findings_file_stores_only_the_reboot_and_twin_failures_of_that_host(home):
     found = [
         failure(),
         failure(check=TWIN),
@@ -203,7 +205,7 @@ def named_file(address="127.0.0.8:22"):
         ([of_twin()], closed(of_twin(), 1), "named"),
     ],
 )
-def test_newer_twin_failure_wins_when_the_site_and_host_findings_files_differ(
+def test_merging_host_findings_into_site_findings_keeps_the_newer_record_of_a_twin_failure(
     home, own, named, problem
 ):
     store(findings_file(DRILLS, "rack"), *(it.model_copy(update={"problem": "own"}) for it in own))
@@ -259,7 +261,7 @@ def test_status_omits_failures_of_the_last_run_that_newer_findings_supersede(
 
 
 @pytest.mark.parametrize("damaged", [result_file, lambda site: findings_file(DRILLS, site)])
-def test_status_is_unproven_while_a_stored_file_is_damaged(home, damaged):
+def test_site_status_is_unproven_when_the_result_file_or_findings_file_is_corrupt(home, damaged):
     save_result(finding("check"))
     store(findings_file(DRILLS, "rack"))
     damaged("rack").write_text("damaged")

@@ -33,7 +33,7 @@ def decisions(home):
     return set(home.views().values())
 
 
-def test_finding_is_not_reported_as_fixed_when_a_reboot_stops_the_disabled_service(home):
+def test_disabled_service_finding_is_not_reported_as_fixed_once_a_reboot_stops_the_service(home):
     home.disabled.add(NGINX)
     assert home.watch().startswith("NO-GO")
     home.reboot()
@@ -46,7 +46,7 @@ def test_finding_is_not_reported_as_fixed_when_a_reboot_stops_the_disabled_servi
     assert (text.startswith("GO rack: Closed by the owner"), "Fixed" in text) == (True, False)
 
 
-def test_finding_for_a_disabled_service_stays_open_when_the_service_is_merely_stopped(home):
+def test_finding_that_a_running_service_is_not_enabled_stays_open_after_the_service_stops(home):
     home.disabled.add(NGINX)
     home.run("verify")
     home.running.remove(NGINX)
@@ -56,7 +56,7 @@ def test_finding_for_a_disabled_service_stays_open_when_the_service_is_merely_st
     assert home.run("verify").exit_code == 0
 
 
-def test_host_wide_finding_is_not_reported_fixed_while_a_service_is_lost_after_reboot(home):
+def test_host_level_finding_is_not_reported_fixed_while_a_service_is_down_after_a_reboot(home):
     home.more = [finding("by_hand", Verdict.FAIL, "port 8130 was opened by hand")]
     home.broken.add(NGINX)
     home.watch()
@@ -97,7 +97,7 @@ def test_failure_in_a_vm_clone_is_no_go_until_a_good_boot_or_the_owner_closes_it
     assert verify().exit_code == 0
 
 
-def test_service_lost_in_a_drill_stays_no_go_after_a_second_drill_that_began_without_it(home):
+def test_verify_is_no_go_until_a_service_broken_in_a_drill_is_fixed_even_if_a_rerun_passes(home):
     home.broken.add(NGINX)
     assert (home.drill(), home.drill()) == ([NGINX], [])
     done = home.run("verify --twin")
@@ -177,7 +177,9 @@ def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
 
 
 @pytest.mark.parametrize("writer", ["reports.findings.book", "verification.memory"])
-def test_failed_reboot_is_still_reported_and_recorded_once_after_a_disk_full_error(home, writer):
+def test_disk_full_error_neither_hides_a_failed_reboot_nor_duplicates_its_history_entry(
+    home, writer
+):
     def full(*_):
         raise OSError(28, "No space left on device")
 
@@ -257,7 +259,7 @@ def test_slow_verify_run_does_not_reopen_a_finding_that_a_newer_run_saw_fixed(ho
     assert decisions(home) == {"go"}
 
 
-def test_edited_service_is_no_longer_called_untested_after_it_starts_in_a_vm_clone(home):
+def test_verify_reports_an_edited_service_config_as_untested_unless_run_with_a_twin(home):
     home.changed = {"nas": [{"unit": NGINX, "files": ["/etc/nginx/nginx.conf"]}]}
     assert "so untested" in home.run("verify").output
     assert "so untested" not in home.run("verify --twin").output
@@ -272,7 +274,7 @@ def test_watch_status_shows_no_go_when_a_later_manual_verify_failed(home, monkey
 
 
 @pytest.mark.parametrize("completed_writes", range(6))
-def test_watch_killed_between_file_writes_still_reports_the_lost_service_on_its_next_run(
+def test_watch_killed_between_file_writes_still_reports_a_failed_service_by_its_next_run(
     home, completed_writes
 ):
     class Killed(BaseException):

@@ -59,7 +59,9 @@ def verify(home, **options):
         ({"tries_change": True}, {"then": Ending("apply the change...")}),
     ],
 )
-def test_report_suggests_the_next_command_that_fits_the_options(home, options, expected):
+def test_follow_up_commands_suggested_by_verify_depend_on_its_command_line_options(
+    home, options, expected
+):
     report = verify(home, **options).report
     assert {name: getattr(report, name) for name in expected} == expected
 
@@ -105,7 +107,7 @@ COLD_ONLY = FAILS.model_copy(update={"harms": ("cold-start",)})
         ([finding("extra", Verdict.UNPROVEN)], {}, None),
     ],
 )
-def test_reboot_is_suggested_as_safe_if_the_blockers_concern_only_other_operations(
+def test_verify_suggests_a_host_reboot_as_safe_if_only_cold_starts_or_other_hosts_are_blocked(
     home, more, options, possible
 ):
     home.more = more
@@ -123,7 +125,9 @@ def test_reboot_is_suggested_as_safe_if_the_blockers_concern_only_other_operatio
         ({"named": True}, False, False),
     ],
 )
-def test_host_state_is_saved_only_by_a_plain_verify_run(home, options, keeps_state, keeps_finding):
+def test_verify_saves_host_state_by_default_but_not_with_options_such_as_after_upgrade(
+    home, options, keeps_state, keeps_finding
+):
     home.more = [FAILS, finding("twin_change_works", Verdict.FAIL, "only in this run")]
     found = verify(home, **options)
     assert memory_file(found.inventory, "nas").exists() is keeps_state
@@ -170,7 +174,7 @@ def test_verify_waits_for_a_rebooted_host_unless_an_earlier_wait_has_failed(
         ({"nginx.service"}, REBOOTED, True),
     ],
 )
-def test_earlier_reboot_result_is_shown_again_only_when_verify_asks_about_reboots(
+def test_already_reported_reboot_is_shown_again_only_with_the_after_reboot_option(
     home, broken, options, is_shown
 ):
     verify(home)
@@ -202,7 +206,7 @@ def test_verify_json_names_its_site_and_has_an_upgrade_section_only_on_request(h
         ({"tries_change": True}, {"of_change": True}),
     ],
 )
-def test_partial_run_or_change_trial_does_not_replace_the_stored_verify_result(
+def test_verify_of_only_custom_checks_or_of_a_change_does_not_overwrite_the_full_result(
     home, monkeypatch, options, stored
 ):
     monkeypatch.setattr(running, "log_verification", lambda *_: "logged")
@@ -214,7 +218,7 @@ def test_partial_run_or_change_trial_does_not_replace_the_stored_verify_result(
 
 
 @pytest.mark.parametrize("tries_change", [False, True])
-def test_verify_output_omits_the_site_history_when_testing_a_change_script(home, tries_change):
+def test_verify_output_omits_the_history_line_when_testing_a_change_script(home, tries_change):
     labels = [label for label, _, _ in lines(verify(home, tries_change=tries_change).report)]
     assert ("history" in labels) is not tries_change
 
@@ -248,7 +252,9 @@ UPGRADE, UPGRADED = ({it: "upgrade", "upgrade_stage": it} for it in (BEFORE, AFT
     ("options", "stage", "severity"),
     [({}, None, "warning"), (UPGRADE, "before", "warning"), (UPGRADED, "after", "critical")],
 )
-def test_stopped_guest_is_critical_only_after_an_upgrade(home, options, stage, severity):
+def test_stopped_guest_finding_is_critical_after_an_upgrade_and_a_warning_otherwise(
+    home, options, stage, severity
+):
     home.more = [finding(GUEST_RUNS, Verdict.FAIL, severity=Severity.WARNING)]
     found = verify(home, **options)
     assert [it.severity for it in found.report.findings if it.check == GUEST_RUNS] == [severity]
@@ -284,7 +290,7 @@ def test_only_a_run_of_all_checks_closes_a_warning_that_it_no_longer_reports(hom
 
 
 @pytest.mark.parametrize(("path", "is_offered"), [(None, True), ("hosts/nas/units/a", False)])
-def test_explain_suggests_accepting_a_whole_check_only_if_no_allowlist_path_exists(
+def test_explain_suggests_exempting_the_check_only_if_the_finding_cannot_be_allowlisted(
     path, is_offered
 ):
     stored = {"verdict": "fail", "check": "twin_runs_units", "target": "nas", "claim": ""}

@@ -159,7 +159,7 @@ def test_remote_twin_stops_on_client_timeout_and_is_unproven_if_no_worker_is_lef
     assert "had confirmed that nginx has failed" in finding.problem
 
 
-def test_secret_that_a_worker_lacks_makes_the_twin_unproven(site):
+def test_twin_is_unproven_and_not_booted_when_the_dask_worker_lacks_the_ssh_key(site):
     site.workers("MEMORY=4e9")
     done = site.verify("nas", ssh={"key": "file:/nowhere/id"}).result(TIMEOUT_S)
     assert (decision(done.findings), done.booted) == ("unproven", False)

@@ -40,7 +40,7 @@ def home(tmp_path, monkeypatch):
         yield made
 
 
-def test_checks_run_once_while_the_twin_boots(home):
+def test_verify_runs_the_host_checks_once_and_concurrently_with_the_twin_boot(home):
     both, calls = threading.Barrier(2, timeout=TIMEOUT_S), []
     home.twin = lambda _: both.wait()
     home.during_checks = lambda results: calls.append(both.wait()) or results
@@ -50,7 +50,7 @@ def test_checks_run_once_while_the_twin_boots(home):
     assert "will not start at boot" in result.stdout
 
 
-def test_checks_start_only_after_the_twin_has_read_its_host(home):
+def test_verify_starts_the_host_checks_only_after_reading_the_host_state_for_the_twin(home):
     order = []
 
     def twin(trial):
@@ -73,7 +73,7 @@ def test_checks_start_only_after_the_twin_has_read_its_host(home):
         (Rejected("the password has timed out"), 1, 1, 3),
     ],
 )
-def test_checks_are_repeated_once_after_the_twin_only_if_they_timed_out(
+def test_verify_with_a_twin_retries_host_checks_once_on_a_timeout_but_not_on_other_errors(
     home, error, failing_runs, runs, exit_code
 ):
     calls = []
@@ -88,7 +88,7 @@ def test_checks_are_repeated_once_after_the_twin_only_if_they_timed_out(
     assert (home.run("verify --twin").exit_code, len(calls)) == (exit_code, runs)
 
 
-def test_verify_after_reboot_runs_the_checks_before_booting_the_twin(home, monkeypatch):
+def test_verify_after_reboot_checks_the_real_host_before_booting_the_twin(home, monkeypatch):
     order = []
 
     def boot_twins(*arguments):
@@ -103,7 +103,7 @@ def test_verify_after_reboot_runs_the_checks_before_booting_the_twin(home, monke
     assert order == ["checks", "twin"]
 
 
-def test_confirmed_failure_is_printed_once_while_the_twin_still_runs(home, monkeypatch):
+def test_service_failure_is_printed_exactly_once_and_before_the_twin_run_ends(home, monkeypatch):
     printed, echo = [], progress.Progress.echo
     monkeypatch.setattr(
         progress.Progress, "echo", lambda self, text: (echo(self, text), printed.append(text))
@@ -121,7 +121,7 @@ def test_confirmed_failure_is_printed_once_while_the_twin_still_runs(home, monke
     assert (result.exit_code, result.stdout.split()[0]) == (1, "NO-GO")
 
 
-def test_error_of_the_checks_ends_the_command_without_waiting_for_the_twin(home):
+def test_exception_in_the_verify_checks_propagates_without_waiting_for_the_twin_run(home):
     release, ended = threading.Event(), threading.Event()
 
     def fail(_results):
@@ -157,7 +157,7 @@ def test_guest_twins_are_booted_for_the_guests_that_the_checks_discovered(home, 
     assert seen == ["web"]
 
 
-def test_crash_of_a_twin_is_raised_after_the_checks_and_gives_no_verdict(home):
+def test_exception_in_a_twin_run_propagates_after_the_verify_checks_have_run(home):
     checked = []
     home.twin = lambda _: 1 / 0
     with pytest.raises(ZeroDivisionError):
@@ -181,7 +181,7 @@ def test_crash_of_a_twin_is_raised_after_the_checks_and_gives_no_verdict(home):
         ({"suites": (Path("test_nas.py"),)}, "--testinfra"),
     ],
 )
-def test_twin_that_needs_the_local_computer_runs_locally_despite_a_dask_engine(
+def test_twin_runs_locally_instead_of_on_dask_with_a_shell_cache_change_or_testinfra_option(
     home, capsys, option, reason
 ):
     options = replace(TwinOptions(False, 1, None, engine="dask://127.0.0.1:1"), **option)

@@ -83,7 +83,7 @@ def files_of(pid):
     return Files(services_of(), Holder(Process(pid, 0, "app", "", "")))
 
 
-def test_port_counts_as_configured_only_if_the_settings_file_predates_the_service_start(
+def test_port_in_a_config_file_is_ignored_if_the_file_changed_after_the_service_started(
     client, tmp_path
 ):
     assert files_of(client).configured_ports(["45001", "45002"]) == {"45001"}

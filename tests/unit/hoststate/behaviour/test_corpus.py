@@ -12,13 +12,13 @@ def test_recorded_host_states_replay_without_a_new_missed_failure_or_a_false_ala
     assert (outcome.misses, outcome.false_alarms) == ([], [])
 
 
-def test_replay_reports_findings_that_differ_from_the_labels():
+def test_replaying_a_labelled_recording_reports_false_negatives_and_false_positives():
     outcome = replay("boot-order", {"lost": ["^unbound", *LABELS["boot-order"]["lost"][1:]]})
     assert outcome.misses == ["^unbound"]
     assert [line.split()[0] for line in outcome.false_alarms] == ["graphs.service"]
 
 
-def test_corpus_is_labelled_and_smaller_than_five_megabytes():
+def test_recorded_reboots_all_have_expected_results_and_total_under_five_megabytes():
     files = [*DIRECTORY.iterdir()]
     assert {file.name.removesuffix(SUFFIX) for file in files} == LABELS.keys()
     assert sum(file.stat().st_size for file in files) < 5e6

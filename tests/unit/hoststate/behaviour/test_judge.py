@@ -169,7 +169,7 @@ def test_missing_listening_socket_is_reported_unless_the_port_was_random(
     row("job with its file", "warning", WORKER | holding("/srv/a", holder="worker")),
     row("later job", "quiet", {"age": MONTH, "processes": {"tar": {"delay_s": DAY}, "app": {}}}),
 )
-def test_file_that_a_service_no_longer_has_open_is_a_failure_only_with_enough_evidence(
+def test_loss_of_a_services_file_device_or_worker_fails_only_if_the_service_evidently_needs_it(
     expected, was, now, options
 ):
     assert outcome(judge(was, now, **options)) == expected
@@ -227,7 +227,7 @@ def test_missing_inotify_watch_is_a_regression_if_the_service_started_before_its
     assert outcome(assess("nas", before, after)) == expected
 
 
-def test_closed_connection_is_attributed_to_the_program_that_has_exited():
+def test_missing_connection_is_reported_as_caused_by_the_exit_of_the_process_that_owned_it():
     (loss,) = judge(WORKER | connected(1883, holder="worker"), {}).losses
     assert loss.reason.startswith("app no longer runs worker; as a result")
 
@@ -262,7 +262,7 @@ def test_saved_host_state_omits_log_text_and_still_gives_the_same_verdict():
 
 
 @pytest.mark.parametrize(("earlier_boot", "expected"), [("zeroth", "loss"), ("first", "quiet")])
-def test_port_counts_as_fixed_only_if_it_stayed_the_same_across_an_earlier_restart(
+def test_closed_high_udp_port_is_a_regression_only_if_it_was_open_in_two_earlier_boots(
     earlier_boot, expected
 ):
     report = {APP: service(**listening("40000/udp"))}
@@ -271,7 +271,9 @@ def test_port_counts_as_fixed_only_if_it_stayed_the_same_across_an_earlier_resta
 
 
 @pytest.mark.parametrize(("inode", "expected"), [(1, "loss"), (2, "quiet")])
-def test_connection_counts_only_if_both_reads_of_the_baseline_saw_it(inode, expected):
+def test_missing_connection_is_a_regression_only_if_both_baseline_reads_saw_the_same_socket(
+    inode, expected
+):
     first, second = (host({APP: service(**connected(id=number))}) for number in (1, inode))
     before = with_history(second, first, is_second_read=True)
     assert outcome(assess("nas", before, host({APP: service()}, "second"))) == expected

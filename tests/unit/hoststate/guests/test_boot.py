@@ -107,7 +107,7 @@ def test_failed_vm_boot_is_reported_even_if_the_guest_agent_was_flaky_in_the_bas
     ("activity", "age_s", "expected"),
     [(BOOTED, 600, False), (BIOS | AGENT, 600, False), (BIOS, 10, False), (BIOS, 600, True)],
 )
-def test_vm_screen_is_read_only_if_a_boot_seems_to_have_failed(activity, age_s, expected):
+def test_vm_screenshot_is_requested_only_if_the_boot_appears_stuck(activity, age_s, expected):
     assert needs_screenshot(vm(), vm(activity, age_s=age_s, process="9@9")) is expected
 
 
@@ -132,7 +132,7 @@ def test_guest_screenshot_is_kept_only_if_it_shows_a_failed_boot(
     assert kept == ([to_ppm(image)] if line else [])
 
 
-def test_firmware_error_on_the_guest_screen_is_remembered_until_a_kernel_is_loaded():
+def test_blank_guest_screen_keeps_the_previous_firmware_error_until_a_kernel_is_loaded():
     previous = showing(PXE, "Boot failed")
     assert with_screen(vm(PXE), Screen(), previous).screen == previous.screen
     assert with_screen(vm(INITRAMFS), Screen(), previous).screen == Screen()

@@ -52,22 +52,24 @@ BROKEN = state(**nginx("failed"), ports=Ports(listeners={}))
 
 
 @pytest.mark.parametrize(("fields", "expected"), STOPS.values(), ids=STOPS)
-def test_verdict_for_a_stopped_guest_depends_on_why_it_is_not_running(fields, expected):
+def test_stopped_guest_fails_if_crashed_is_pending_if_starting_and_warns_if_stopped_by_a_user(
+    fields, expected
+):
     after = rebooted(vm(**{"status": "stopped"} | fields))
     result = outcome(node(vm()), after, allows_stops=True)
     assert fnmatchcase(result, expected), result
 
 
-def test_guest_stopped_on_request_is_still_reported_as_lost_in_a_drill():
+def test_deliberately_stopped_guest_is_still_a_regression_in_a_drill():
     assert outcome(node(vm()), rebooted(vm(status="stopped", event=STOP))).startswith("lost")
 
 
-def test_guest_that_waits_in_the_autostart_queue_is_pending():
+def test_stopped_guest_is_reported_as_pending_while_hypervisor_autostart_is_in_progress():
     result = outcome(node(vm()), rebooted(vm(status="stopped"), is_starting=True))
     assert fnmatchcase(result, "pending: *its turn*")
 
 
-def test_guest_is_reported_as_lost_if_the_hypervisors_management_daemon_is_down():
+def test_guest_is_reported_as_not_recovered_if_pve_cluster_is_down_after_a_reboot():
     result = outcome(node(vm()), rebooted(errors={"proxmox": "/etc/pve is not mounted"}))
     assert fnmatchcase(result, "lost: *not mounted | systemctl status pve-cluster.service")
 
@@ -100,7 +102,7 @@ def test_guest_is_unproven_if_reading_the_baseline_failed():
         assert fnmatchcase(outcome(before, rebooted(container())), "final unread: *timed out*")
 
 
-def test_drill_does_not_report_a_lost_guest_again_as_an_unexpected_difference():
+def test_drift_check_omits_a_stopped_guest_already_covered_by_the_host_state_comparison():
     before, after = (
         good().before.model_copy(update={"undeclared": {"a1/101": Observed(source="", value=word)}})
         for word in ("running", "stopped")
@@ -156,12 +158,14 @@ def test_failed_unit_in_a_guest_is_one_finding_with_a_log_excerpt_and_a_pct_exec
         ("hosts/pve/guests/site/boot", False),
     ],
 )
-def test_failed_unit_in_a_guest_is_ignored_if_any_matching_path_is_allowlisted(path, is_tolerated):
+def test_failed_unit_in_a_guest_is_ignored_if_the_unit_or_the_guest_is_allowlisted(
+    path, is_tolerated
+):
     result = assess_broken_web(tolerate=[Tolerance(path=path, reason="retired", until=date.max)])
     assert (not result.losses) is is_tolerated
 
 
-def test_container_without_systemd_or_python_is_listed_once_and_its_ports_are_compared():
+def test_regression_is_detected_in_a_container_without_systemd_or_python():
     gaps = {"units": unknown_fact("", NO_SYSTEMD), "answers": unknown_fact("", NO_PYTHON)}
     serving, broken = (inside.model_copy(update=gaps) for inside in (SERVING, BROKEN))
     before = node(container(), inside=serving)

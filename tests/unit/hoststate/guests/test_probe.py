@@ -120,7 +120,7 @@ def test_proxmox_ha_resource_without_an_explicit_state_counts_as_ha_managed(pve,
     assert pve.read().guests[VM].is_highly_available is expected
 
 
-def test_proxmox_without_its_cluster_file_system_is_an_error(root):
+def test_hypervisor_probe_reports_an_error_when_etc_pve_is_not_mounted(root):
     (root.path / "etc/pve").mkdir(parents=True)
     assert root.read().errors == {"proxmox": "/etc/pve is not mounted"}
 
@@ -203,7 +203,9 @@ def test_libvirt_log_distinguishes_a_manual_guest_stop_from_a_host_shutdown(
     ("power", "warned_at", "kind"),
     [("STOPPED", -900, "stopped"), ("RUNNING", -900, None), ("STOPPED", 20, "failed")],
 )
-def test_incus_records_explain_a_stopped_instance(root, monkeypatch, power, warned_at, kind):
+def test_stopped_incus_instance_is_classified_by_last_power_state_and_autostart_warnings(
+    root, monkeypatch, power, warned_at, kind
+):
     root.write("var/lib/incus/unix.socket")
     instance = {"name": "tv", "project": "media", "type": "container", "status": "Stopped"}
     instance |= {"location": "none", "ephemeral": False}

@@ -38,7 +38,9 @@ def explain(line, events=(*FAILED, *LATE), order=None, resolver="127.0.0.1", **a
         (NO_NAME, DNS),
     ],
 )
-def test_error_message_decides_which_of_several_late_dependencies_is_blamed(line, provider):
+def test_boot_race_is_attributed_to_the_late_dependency_that_matches_the_logged_error(
+    line, provider
+):
     delay_s = 20 if provider == NETWORK else 45
     assert f"{APP} does not recover if {provider} starts {delay_s} s late" in explain(line).reason
 
@@ -66,7 +68,7 @@ def test_late_dependency_is_not_blamed_for_an_unrelated_service_failure(line, op
     assert "does not recover" not in explain(line, **options).reason
 
 
-def test_type_simple_dependency_can_be_blamed_as_slow_even_if_it_started_first():
+def test_refused_connection_is_blamed_on_a_slow_type_simple_unit_even_if_it_started_first():
     loss = explain(REFUSED, [(REDIS, "started", 5), *FAILED], redis_type="simple")
     assert f"if {REDIS} is slow to provide port 6379" in loss.reason
 
@@ -105,7 +107,7 @@ def test_after_directive_is_suggested_only_if_it_helps_and_creates_no_ordering_c
         (server("first", [APP]), REFUSED),
     ],
 )
-def test_host_is_not_contacted_without_the_symptom_of_a_boot_race(after, line):
+def test_boot_race_diagnosis_is_skipped_without_both_a_reboot_and_a_dependency_error(after, line):
     assert read_lost_races(None, assess("nas", server(), after).with_logs({APP: [line]})) == {}
 
 
@@ -113,7 +115,7 @@ def test_host_is_not_contacted_without_the_symptom_of_a_boot_race(after, line):
     ("address", "last_error_s", "is_blamed"),
     [("172.18.0.2", 3, True), ("172.18.0.3", 3, False), ("172.18.0.2", 95, False)],
 )
-def test_slow_container_is_blamed_for_a_boot_race_unless_its_ip_changed_or_errors_persist(
+def test_refused_connection_to_a_container_is_a_boot_race_unless_ip_changed_or_errors_persist(
     address, last_error_s, is_blamed
 ):
     def shop(boot_id, at, **app):

@@ -209,7 +209,7 @@ NEXT = page(key="next")
         isolated=True,
     ),
 )
-def test_service_response_is_not_compared_when_a_difference_would_be_inconclusive(row):
+def test_http_response_is_not_compared_if_the_baseline_failed_was_skipped_or_rate_limited(row):
     row.check()
 
 

@@ -218,9 +218,9 @@ VM, CT, NO_GUESTS = ({"guests": it} for it in (("virtual machine 1",), ("contain
     case("container in a twin", CT, NO_GUESTS, lost(subject="2"), isolated=True),
     case("judged elsewhere", VM, NO_GUESTS, omit=frozenset({"guests"})),
 )
-def test_workload_or_guest_is_reported_as_lost_when_it_no_longer_runs(row):
+def test_missing_kubernetes_pod_or_stopped_guest_is_a_regression(row):
     row.check()
 
 
-def test_only_running_containers_and_ready_workloads_are_counted():
+def test_comparison_counts_exclude_exited_containers_and_unready_kubernetes_workloads():
     assert counted(**web("exited"), **pods(a=(0, 1), b=(1, 1))) == {"workload": 1}

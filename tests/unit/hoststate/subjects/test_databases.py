@@ -104,7 +104,7 @@ MOVED = warning("PostgreSQL of db: its data directory was /a, and is now /b", su
     case("missing", sql(0, 0), server(path="/b"), lost("missing: its data...now /b"), MOVED),
     case("backup", sql(), sql(10, 9, path="/b"), MOVED, older=True),
 )
-def test_smaller_database_in_another_data_directory_is_lost(row):
+def test_database_whose_data_directory_changed_is_a_regression_if_it_now_holds_less_data(row):
     row.check()
 
 
@@ -156,5 +156,5 @@ def test_database_size_is_formatted_in_the_largest_fitting_unit(size, text):
 
 
 @pytest.mark.parametrize(("cache", "counts"), [(False, {"database": 1}), (True, {})])
-def test_databases_of_a_cache_are_not_counted_as_compared(cache, counts):
+def test_count_of_compared_databases_excludes_those_of_a_cache_server(cache, counts):
     assert counted(**server(cache=cache, databases={"0": Database()})) == counts

@@ -108,7 +108,7 @@ def test_directory_is_reported_as_lost_when_most_of_its_files_or_bytes_are_gone(
     case("mounted file is gone", volume(kind="file"), volume(kind="missing"), lost("has nothing")),
     case("file that is no volume", has(kind="file"), has(kind="missing")),
 )
-def test_directory_is_reported_as_lost_when_many_files_become_empty(row):
+def test_directory_in_which_many_files_become_empty_is_a_regression(row):
     row.check()
 
 
@@ -211,7 +211,7 @@ SMALL = {"sqlite": {"a.db": 1}}
     case("moved with its files", has(9, file_system="xfs"), has(9, path="/b", file_system="zfs")),
     case("scratch directory left", has(uncounted="scratch"), has(unused=True, writable=False)),
 )
-def test_moved_data_directory_is_compared_with_its_replacement(row):
+def test_changed_data_directory_path_is_a_regression_if_the_new_directory_lacks_the_data(row):
     row.check()
 
 

@@ -79,7 +79,9 @@ def test_disabled_ip_forwarding_on_a_router_is_reported_even_without_podman_cont
     ("program", "count"),
     [("pasta", 1), ("rootlessport", 1), ("slirp4netns", 1), ("conmon", 0), ("docker-proxy", 0)],
 )
-def test_input_chain_rule_blocks_a_published_container_port_only_if_it_is_rootless(program, count):
+def test_new_input_drop_rule_on_a_published_port_is_a_regression_only_for_rootless_containers(
+    program, count
+):
     ports = {"ports": Ports(listeners={"80/tcp": Listener(program=program, addresses=("::",))})}
     blocked = rules("-A INPUT -p tcp -m tcp --dport 80 -j DROP")
     assert len(lost_parts(state(**rules() | ports), state(**blocked | ports))) == count
@@ -95,7 +97,7 @@ def test_input_chain_rule_blocks_a_published_container_port_only_if_it_is_rootle
         ("", "unhealthy", 0, 0),
     ],
 )
-def test_previously_healthy_podman_container_is_reported_until_it_is_healthy_again(
+def test_formerly_healthy_podman_container_is_a_regression_if_unhealthy_and_pending_if_starting(
     was, now, lost, pending
 ):
     def host(status):

@@ -86,7 +86,7 @@ def test_nft_objects_are_stored_without_counters_and_ban_lists(kind, given, kept
     assert json.loads(from_json({kind: OWN | given}).nft) == {"nftables": expected}
 
 
-def test_parsed_nftables_ruleset_keeps_the_marker_of_a_terse_listing():
+def test_nftables_parser_keeps_the_prefix_that_marks_a_ruleset_listed_without_set_elements():
     assert from_json(prefix=TERSE).nft == TERSE + from_json().nft
 
 
@@ -292,5 +292,7 @@ BOTH_VERSIONS = host(on="::") | {
         (rules(HTTP, on=BOTH_VERSIONS), True),
     ],
 )
-def test_port_is_blocked_if_no_ipv4_neighbour_on_the_uplink_reaches_it(parts, blocked):
+def test_port_is_reported_as_blocked_if_the_firewall_drops_ipv4_from_all_lan_clients(
+    parts, blocked
+):
     assert blocked_ports(state(**parts)) == ({"80/tcp"} if blocked else set())

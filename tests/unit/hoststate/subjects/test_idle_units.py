@@ -80,7 +80,7 @@ class Host:
         (MOUNT, "loaded inactive dead ConditionResult=no ConditionTimestampMonotonic=5"),
     ],
 )
-def test_comparison_result_is_the_same_whether_or_not_details_of_idle_units_are_read(
+def test_unit_regressions_are_the_same_whether_or_not_inactive_units_are_queried_in_detail(
     tmp_path, name, after
 ):
     host = Host(tmp_path)
@@ -89,7 +89,7 @@ def test_comparison_result_is_the_same_whether_or_not_details_of_idle_units_are_
     assert brief == host.compare({name: after}, is_brief=False)
 
 
-def test_systemd_is_not_queried_for_the_details_of_idle_units(tmp_path):
+def test_systemctl_show_skips_inactive_static_units_missing_units_and_docker_netns_mounts(tmp_path):
     Host(tmp_path).compare({}, is_brief=True)
     shown = {*(tmp_path / "shown").read_text().split()}
     assert BEFORE.keys() - shown == {"idle.service", "absent.service", "run-docker-netns-1.mount"}

@@ -60,5 +60,5 @@ ANOTHER = lost("/srv was ..., and is now ...")
     case("no identity before", mounted(), mounted(identity="a[/x]")),
     case("backup on another device", mounted(identity="a"), mounted(identity="b"), older=True),
 )
-def test_missing_read_only_or_replaced_mount_is_a_regression(row):
+def test_mount_that_disappears_becomes_read_only_or_changes_source_is_a_regression(row):
     row.check()

@@ -210,6 +210,6 @@ def test_wireguard_peer_that_can_no_longer_connect_is_a_regression(row):
     row.check()
 
 
-def test_only_stable_addresses_and_wireguard_peers_are_counted_in_the_summary():
+def test_network_summary_counts_wireguard_peers_but_not_veth_addresses():
     parts = static(A, name="veth1") | wg(a="1", key="a", port="1", a_preshared="x")
     assert counted(**parts) == {"WireGuard peer": 1}

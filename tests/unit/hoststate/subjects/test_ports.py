@@ -153,7 +153,7 @@ TIMER = units({"a.timer": unit(triggers=("a.service",))})
     case("new and local after a boot", NONE, port(loopback=True), note(), rebooted=True),
     case("new and random", NONE, port("40000/tcp"), rebooted=True),
 )
-def test_port_that_no_longer_listens_is_reported_as_lost_unless_it_is_temporary(row):
+def test_port_that_stopped_listening_is_a_regression_unless_ephemeral_or_opened_on_demand(row):
     row.check()
 
 

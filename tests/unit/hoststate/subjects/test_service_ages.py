@@ -52,14 +52,14 @@ ActiveEnterTimestamp=Tue {started} UTC\nActiveEnterTimestampMonotonic=20000000""
         (80_000, 6, 500, "healthy"),
     ],
 )
-def test_restarted_service_is_healthy_only_once_it_has_run_longer_than_before_its_crashes(
+def test_restarted_service_is_healthy_only_once_its_uptime_exceeds_its_time_between_crashes(
     uptime_s, restarts, age_s, result
 ):
     changes = compare(STABLE, host("2", uptime_s, restarts=restarts, age_s=age_s))
     assert ("loop" if changes.lost else "pending" if changes.pending else "healthy") == result
 
 
-def test_service_that_always_restarted_regularly_is_neither_a_restart_loop_nor_awaited():
+def test_service_restarting_at_its_pre_reboot_rate_is_treated_as_healthy():
     before = host("1", 90_000, restarts=900, age_s=50)
     changes = compare(before, host("2", 950, restarts=9, age_s=50))
     assert (changes.lost, changes.pending, changes.ages) == ((), (), {})
@@ -103,7 +103,7 @@ def test_unit_disabled_after_the_baseline_is_not_awaited_and_its_fix_enables_it(
     ("target", "local", "losses"),
     [("network-online", False, 0), ("network-online", True, 1), ("multi-user", False, 1)],
 )
-def test_packaged_oneshot_unit_that_no_service_requires_is_not_reported_as_lost(
+def test_inactive_packaged_oneshot_unit_wanted_only_by_network_online_is_not_a_regression(
     target, local, losses
 ):
     before = host("1", 900, sub="exited", wanted_by=(f"{target}.target",), local=local)
@@ -142,7 +142,7 @@ def test_health_check_time_is_read_in_the_time_zone_of_the_daemon():
     assert after.containers.value["app"].first_check_s == 300
 
 
-def test_fix_enables_the_disabled_unit_that_would_have_started_the_lost_unit():
+def test_fix_for_a_unit_that_did_not_start_is_to_enable_its_disabled_parent_unit():
     parent = Unit(active="active", sub="exited", file="disabled")
     child = Unit(active="active", sub="running", file="enabled-runtime", wanted_by=("db.service",))
     before = Units(state="running", units={"db.service": parent, "db@main.service": child})

@@ -28,7 +28,7 @@ NO_ITEMS, PROGRAM = {"daemons": {}}, {"programs": {"a": "cron"}}
     case("program ended at a boot", PROGRAM, {"programs": {}}, warning("runs"), rebooted=True),
     case("program runs again", PROGRAM, PROGRAM, rebooted=True),
 )
-def test_runtime_item_that_a_daemon_no_longer_lists_is_a_regression(row):
+def test_daemon_runtime_object_such_as_a_zone_that_disappears_is_a_regression(row):
     row.check()
 
 
@@ -70,7 +70,7 @@ def test_long_value_from_a_custom_collector_is_stored_as_a_digest():
     assert len(found["d"]) == len("digest ") + 12
 
 
-def test_missing_or_changed_item_from_a_custom_collector_is_a_regression():
+def test_missing_key_or_changed_value_in_custom_collector_output_is_a_regression():
     before, after = (
         HostState(custom={"own": Observed(source="test", value=it)})
         for it in ({"a": "", "b": "1", "c": "1", "d": ""}, {"b": "2", "c": "1", "d": "1"})

@@ -91,11 +91,11 @@ RENAMED = note("does not have under this name: a")
     case("passed to a guest before", device("vfio-pci"), device("")),
     case("unimportant device", device("a", "acpi:a"), device("", "acpi:a")),
 )
-def test_missing_kernel_module_or_driver_is_a_regression_if_it_is_still_expected(row):
+def test_missing_kernel_module_is_a_regression_if_uninstalled_or_configured_to_load_at_boot(row):
     row.check()
 
 
-def test_system_parser_returns_kernel_boot_id_and_the_first_os_release():
+def test_system_parser_returns_kernel_version_boot_id_and_the_first_of_two_os_release_lines():
     lines = ("kernel 6.1", "boot a", 'release "Debian 12"', "release other")
     assert parse(SYSTEM, *lines) == System(kernel="6.1", boot_id="a", release="Debian 12")
 

@@ -224,7 +224,7 @@ RETIRED = note("retired or are now skipped: a.service")
         lost("c.service no longer runs"),
     ),
 )
-def test_unit_that_no_longer_runs_is_reported_as_lost_unless_it_was_meant_to_end(row):
+def test_stopped_or_removed_unit_is_a_regression_unless_on_demand_obsolete_or_replaced(row):
     row.check()
 
 
@@ -309,7 +309,7 @@ def test_units_of_a_lingering_user_are_compared_like_system_units(row):
     row.check()
 
 
-def test_only_units_that_must_stay_active_are_counted():
+def test_count_of_compared_units_excludes_inactive_units_and_user_managers():
     exempt = {"b.service": unit("inactive"), "c.service": unit(file=""), "user@1.service": unit()}
     assert counted(**app(others=exempt)) == {"unit": 1}
 
@@ -336,7 +336,7 @@ def docker(**fields):
         ("a.service", app(file="disabled"), False),
     ],
 )
-def test_stopped_unit_is_ignored_only_if_it_is_a_job_login_session_or_on_demand_service(
+def test_only_one_off_session_and_on_demand_units_or_containers_are_allowed_to_be_stopped(
     owner, parts, expected
 ):
     assert may_be_stopped(state(**parts), owner) is expected

@@ -32,7 +32,7 @@ def reason(around=AROUND, **case):
     return lack and lack.reason
 
 
-def test_log_text_alone_does_not_blame_an_untraced_service_failure_on_the_twin():
+def test_logged_network_error_alone_does_not_blame_a_service_failure_on_the_twin():
     assert reason(log=["Network is unreachable"]) is None
 
 
@@ -62,7 +62,7 @@ def test_service_failure_counts_as_real_when_the_unreachable_peer_is_inside_the_
     assert reason(run=tried(Peer(address, 5432))) is None
 
 
-def test_service_failure_counts_as_real_when_the_service_stays_up_after_a_restart():
+def test_service_failure_is_not_blamed_on_the_twin_when_restarting_the_service_fixes_it():
     assert reason(run=tried(BROKER, recovered=True)) is None
 
 
@@ -83,7 +83,7 @@ def test_failed_dns_lookup_is_blamed_on_the_twin_only_if_the_real_host_resolves_
 
 
 @pytest.mark.parametrize(("device", "is_unproven"), [(CORAL, True), ("/dev/zigbee", False)])
-def test_unopened_host_device_explains_a_failure_in_the_twin_only_if_programs_scan_for_it(
+def test_missing_device_that_a_failed_service_never_opened_is_blamed_only_if_auto_detected(
     device, is_unproven
 ):
     run = tried(planted=frozenset({device}))
@@ -111,7 +111,7 @@ def test_service_failure_is_blamed_on_the_twin_if_the_command_names_a_missing_na
     ("harmless", "expected"),
     [([str(BROKER)], f"the twin lacks {CORAL}"), ([str(BROKER), CORAL], None)],
 )
-def test_container_failure_is_blamed_on_a_missing_device_unless_it_once_ran_without_it(
+def test_container_failure_is_blamed_on_a_missing_device_unless_known_to_run_without_the_device(
     harmless, expected
 ):
     held = Held(frozenset({CORAL}), peers=frozenset({BROKER}))

@@ -34,7 +34,7 @@ NO_ZIGBEE = "No such file or directory, cannot open /dev/zigbee"
 
 @pytest.mark.parametrize("name", [APP, "app"], ids=["unit", "container"])
 @pytest.mark.parametrize(("line", "packets", "what"), LACKS, ids=[it[0] for it in LACKS])
-def test_service_is_unproven_when_its_request_to_another_machine_fails(
+def test_failed_service_is_unproven_when_it_cannot_reach_another_machine_from_the_twin(
     twin, name, line, packets, what
 ):
     losses = twin.explain({name: Program([line], packets)})
@@ -44,7 +44,9 @@ def test_service_is_unproven_when_its_request_to_another_machine_fails(
 @pytest.mark.parametrize(
     "line", [*(it[0] for it in LACKS), NO_GPU, NO_CORAL, NO_ZIGBEE, "cannot open /mnt/media/db"]
 )
-def test_log_line_alone_does_not_downgrade_a_service_failure_to_unproven(twin, line):
+def test_service_failure_is_not_attributed_to_a_twin_limitation_from_a_log_message_alone(
+    twin, line
+):
     losses = twin.explain(
         {APP: Program([line]), "app": Program([line])},
         devices=ZIGBEE,
@@ -53,12 +55,12 @@ def test_log_line_alone_does_not_downgrade_a_service_failure_to_unproven(twin, l
     assert reasons(losses) == {APP: None, "app": None}
 
 
-def test_service_is_unproven_without_any_log_line_when_its_connection_fails(twin):
+def test_failed_service_with_an_empty_log_is_unproven_when_its_outbound_connection_failed(twin):
     (loss,) = twin.explain({APP: Program(packets=connect(NAS, 1883))})
     assert f"{NAS} port 1883: it tried to reach this in the twin" in loss.evidence
 
 
-def test_service_fails_when_it_ends_with_a_port_conflict_after_a_failed_lookup(twin):
+def test_service_exit_on_a_port_conflict_is_a_real_failure_despite_an_earlier_dns_error(twin):
     log = ["Temporary failure in name resolution", "bind: Address already in use"]
     (loss,) = twin.explain({APP: Program(log, look_up("example.org"))})
     assert loss.lack is None
@@ -106,18 +108,20 @@ def test_container_is_unproven_when_dockers_resolver_cannot_forward_its_query(tw
     ],
     ids=["accepted", "loopback", "own address", "resolved", "no such name", "reverse lookup"],
 )
-def test_answered_or_local_request_does_not_downgrade_a_service_failure_to_unproven(twin, packets):
+def test_service_failure_is_not_blamed_on_the_twin_if_its_requests_were_answered_or_local(
+    twin, packets
+):
     assert reasons(twin.explain({APP: Program(packets=packets)})) == {APP: None}
 
 
-def test_service_fails_when_it_exits_before_using_the_devices_and_peers_it_uses_on_the_host(twin):
+def test_service_failure_is_not_blamed_on_missing_devices_or_peers_that_it_never_tried_to_use(twin):
     held = {APP: Held(frozenset(ZIGBEE), peers=frozenset({Peer(NAS, 1883)}))}
     losses = twin.explain({APP: Program()}, devices=ZIGBEE, held=held, dropped=[NAS])
     assert reasons(losses) == {APP: None}
 
 
 @pytest.mark.parametrize(("dropped", "is_unproven"), [([NAS], True), ([], False)])
-def test_without_perl_failed_service_is_unproven_only_if_the_twin_dropped_frames_to_its_peer(
+def test_failed_service_in_a_twin_lacking_perl_is_unproven_only_if_its_traffic_was_dropped(
     twin, dropped, is_unproven
 ):
     (twin.directory / "no-perl").touch()
@@ -172,7 +176,7 @@ def test_container_that_cannot_be_created_is_unproven_only_if_it_needs_a_host_de
     assert reasons(twin.explain({"app": program}, devices=devices)) == {"app": reason}
 
 
-def test_container_with_a_device_fails_when_docker_never_starts_it(twin):
+def test_container_that_docker_never_started_is_a_failure_even_if_the_twin_lacks_its_device(twin):
     program = Program(status={"started": "2001-01-01T00:00:00Z"})
     held = {"container app": Held(frozenset(ZIGBEE))}
     assert reasons(twin.explain({"app": program}, devices=ZIGBEE, held=held)) == {"app": None}
@@ -181,7 +185,9 @@ def test_container_with_a_device_fails_when_docker_never_starts_it(twin):
 @pytest.mark.parametrize(
     ("opens", "reason"), [(["/mnt/media/db"], "the twin cannot mount /mnt/media"), ([], None)]
 )
-def test_unit_is_unproven_only_if_it_opens_a_path_on_the_missing_nfs_mount(twin, opens, reason):
+def test_unit_failure_is_blamed_on_an_nfs_mount_the_twin_lacks_only_if_the_unit_opens_that_path(
+    twin, opens, reason
+):
     held = {APP: Held(files=frozenset({"/mnt/media/db/main"}))}
     entries = frozenset({"/mnt/media/db"})
     losses = twin.explain({APP: Program(opens=opens)}, {"mounts": NFS}, held=held, entries=entries)
@@ -197,7 +203,9 @@ def test_unit_is_unproven_only_if_it_opens_a_path_on_the_missing_nfs_mount(twin,
         ("ConditionResult=no\nConditionPathExists=/etc/app.conf\n", None),
     ],
 )
-def test_unit_that_never_starts_is_unproven_only_if_it_requires_a_host_device(twin, shown, reason):
+def test_unstarted_unit_is_unproven_only_if_it_needs_a_device_that_only_the_real_host_has(
+    twin, shown, reason
+):
     status = {"ActiveState": "inactive", "InactiveExitTimestampMonotonic": 0}
     program = Program(status=status, shown=shown)
     losses = twin.explain({APP: program}, twin={"units": {APP: DEAD}}, devices=ZIGBEE)
@@ -226,7 +234,9 @@ def test_unit_that_requires_remote_fs_target_is_unproven_without_the_nas(
 
 
 @pytest.mark.parametrize("file", ["enabled", "disabled"])
-def test_unit_that_requires_a_missing_mount_still_fails_if_it_is_disabled(twin, file):
+def test_mount_missing_in_the_twin_explains_a_stopped_dependent_unit_only_if_the_unit_is_enabled(
+    twin, file
+):
     running = RUNNING.model_copy(update={"file": file, "requires": (MEDIA,)})
     mounted = Unit(active="active", sub="mounted", file="generated")
     host = {"units": {APP: running, MEDIA: mounted}, "mounts": NFS}
@@ -261,7 +271,7 @@ WAITING = NEVER_STARTED | {"Job": 71}
     ],
     ids=["polls for the mount", "ordered after the mount", "bound to a device"],
 )
-def test_unit_is_unproven_when_the_twins_boot_waits_for_an_absent_nas_or_device(
+def test_unit_waiting_for_an_nfs_mount_or_device_that_the_twin_lacks_is_unproven(
     twin, unit, program, job
 ):
     (twin.directory / "jobs").write_text(f"70 {job} start running\n")
@@ -285,7 +295,7 @@ def test_failed_service_is_unproven_when_the_diagnostic_command_times_out_in_the
 @pytest.mark.parametrize(
     ("packets", "lack"), [(connect(NAS, 1883), examiner.NOT_EXAMINED), ([], None)]
 )
-def test_service_beyond_the_examination_limit_is_unproven_unless_an_examined_service_fails(
+def test_failed_service_over_the_diagnosis_quota_is_unproven_unless_another_is_a_real_failure(
     twin, monkeypatch, packets, lack
 ):
     monkeypatch.setattr(examiner, "MOST_EXPLAINED", 1)
@@ -325,7 +335,7 @@ def test_http_500_is_a_failure_when_only_an_unrelated_unit_needs_another_machine
     assert explain_status_500(twin, [], "mqtt.service") is None
 
 
-def test_http_500_is_unproven_when_the_backend_cannot_reach_another_machine(twin):
+def test_http_500_in_a_twin_is_unproven_when_the_backend_needs_an_unreachable_remote_host(twin):
     reason = explain_status_500(twin, connect(NAS, 3306), "mqtt.service")
     assert reason == f"the twin cannot reach {NAS} port 3306"
 
@@ -387,7 +397,7 @@ def test_unreachable_peer_is_not_blamed_if_the_service_ran_without_it_in_an_earl
 
 
 @pytest.mark.parametrize("packets", [connect(NAS, 5432), look_up("nas.lan")], ids=["ip", "name"])
-def test_failed_service_is_unproven_when_it_has_a_new_peer_since_the_earlier_twin(
+def test_failed_service_is_unproven_if_it_contacts_a_remote_port_not_seen_in_the_previous_twin(
     twin, record, packets
 ):
     held = {APP: BROKER | Held(peers=frozenset({Peer(NAS, 5432)}))}
@@ -395,7 +405,7 @@ def test_failed_service_is_unproven_when_it_has_a_new_peer_since_the_earlier_twi
     assert loss.lack is not None
 
 
-def test_service_that_takes_minutes_to_fail_is_unproven_even_if_it_ran_in_an_earlier_twin(
+def test_service_failing_after_minutes_is_unproven_even_if_it_once_ran_without_its_remote_peer(
     twin, record
 ):
     slow = Program(packets=connect(NAS, 1883), status={"ExecMainExitTimestampMonotonic": 130 << 20})

@@ -44,7 +44,7 @@ def accept(*items):
     return [entry | {"item": it} for it in items]
 
 
-def test_decision_is_go_only_when_every_untested_service_is_accepted(twin):
+def test_decision_is_go_only_when_every_unproven_service_has_a_risk_acceptance(twin):
     found = [*findings(trial_of(twin, MQTT, BACKUP), "blackstart verify --twin")]
     assert decision(found, accept=accept(MQTT)) == "unproven"
     assert decision(found, accept=accept(MQTT, BACKUP)) == "go"
@@ -56,7 +56,7 @@ def test_decision_is_no_go_when_a_service_accepted_as_untested_fails_in_the_twin
     assert decision(found, accept=accept(None, BROKEN)) == "no-go"
 
 
-def test_twin_summary_counts_recovered_items_and_lists_untested_ones(twin):
+def test_twin_report_counts_recovered_units_and_lists_untestable_services_as_not_compared(twin):
     trial = trial_of(twin, *PROGRAMS)
     assert "; 2 of 5 units, " in summary(trial)
     gaps = assess_twin(trial).coverage.not_compared
@@ -72,7 +72,7 @@ def test_twin_summary_counts_recovered_items_and_lists_untested_ones(twin):
     ],
     ids=["declared machine", "undeclared machine", "no inventory file"],
 )
-def test_untested_service_finding_suggests_a_twin_drill_only_if_its_peer_is_in_the_inventory(
+def test_finding_suggests_a_two_twin_drill_only_if_the_remote_dependency_is_in_the_inventory(
     twin, unit, command, has_fix
 ):
     (finding,) = (it for it in findings(trial_of(twin, unit), command) if it.check == COMPLETE)

@@ -22,7 +22,7 @@ def file(tmp_path):
     return tmp_path / "twin" / "nas.services"
 
 
-def test_saved_service_history_is_owner_only_in_format_1_and_loads_back(file):
+def test_resource_usage_history_round_trips_through_a_version_1_file_only_its_owner_can_read(file):
     history.save(file, Usage({NGINX: HELD}), lost=())
     assert json.loads(file.read_text()) == FORMAT_1
     assert file.stat().st_mode & 0o077 == 0
@@ -38,7 +38,7 @@ def test_service_history_loads_as_empty_when_the_file_is_corrupt_or_has_a_newer_
     assert history.load(file) == {}
 
 
-def test_saving_service_history_keeps_a_failed_services_entry_and_drops_a_removed_services(file):
+def test_saving_resource_usage_history_keeps_failed_services_and_drops_removed_services(file):
     history.save(file, Usage({NGINX: HELD, CRON: HELD}), lost=())
     history.save(file, Usage({NGINX: Held(frozenset({"/dev/kvm"}))}), lost=[NGINX])
     assert history.load(file) == {NGINX: {*NAMES}}

@@ -13,7 +13,7 @@ from tests.unit.twin.blame.twin import NAS, RESOLVER, connect, look_up, packet
 NTP = struct.pack("!HHH2x", 40000, 123, 8)
 
 
-def test_failed_traffic_lists_only_the_port_that_did_not_accept_the_tcp_connection():
+def test_packet_analysis_reports_only_unaccepted_tcp_connections_as_failed():
     packets = [*connect(NAS, 80, accepted=True), *connect(NAS, 1883)]
     assert failed_traffic(packets) == Traffic(frozenset({Peer(NAS, 1883)}))
 
@@ -40,7 +40,7 @@ def test_unanswered_udp_datagram_counts_as_failed_traffic_only_when_it_is_unicas
     assert failed_traffic([packet(socket.IPPROTO_UDP, address, NTP)]).peers == failed
 
 
-def test_dns_lookup_is_not_failed_traffic_when_a_second_server_resolves_the_name():
+def test_dns_lookup_does_not_count_as_failed_when_a_second_server_resolves_the_name():
     packets = [*look_up("nas.lan"), *look_up("NAS.lan", "NOERROR", server="192.0.2.54")]
     assert failed_traffic(packets) == Traffic()
 

@@ -49,7 +49,7 @@ def test_service_usage_lists_outgoing_connections_but_not_incoming_ones(address,
     assert found.held == {APP: Held(peers=frozenset({Peer(peer, 1883)}))}
 
 
-def test_outgoing_connection_is_listed_when_another_namespace_listens_on_its_source_port():
+def test_connection_counts_as_outgoing_even_if_another_netns_listens_on_its_source_port():
     lines = [
         PROCESS,
         "link /proc/7/fd/3 socket:[3]",
@@ -110,7 +110,7 @@ def test_resolve_returns_no_addresses_for_an_unknown_name_and_omits_a_name_when_
     assert found == {"nas": ("192.0.2.50",), "typo": ()}
 
 
-def test_service_usage_and_name_lookups_are_empty_when_the_host_times_out():
+def test_reading_resources_used_by_services_and_resolving_names_return_empty_on_host_timeout():
     def time_out(*_, **__):
         raise TimedOut("nas: the command timed out")
 

@@ -45,7 +45,7 @@ def test_change_script_can_update_apt_lists_and_install_a_package_when_downloads
     assert {"album-2.deb", "lib-1.deb"} <= {*apt.fetched}
 
 
-def test_apt_source_added_by_a_change_is_never_requested_and_makes_the_change_unproven(twin):
+def test_apt_source_added_by_a_change_script_is_never_fetched_and_the_result_is_unproven(twin):
     twin.offer(twin.package("other", "1"))
     apt = downloads.offer_packages(twin.session())
     twin.write("etc/apt/sources.list", f"deb [trusted=yes] {twin.server.url}/admin old main\n")

@@ -131,7 +131,7 @@ def test_change_that_adds_a_healthy_unit_passes_and_its_summary_lists_the_unit(t
     assert findings.document(trial)["units"] == ["album.service"]
 
 
-def test_loss_after_a_change_is_explained_by_the_files_that_the_change_edited(
+def test_state_comparison_after_a_change_receives_the_paths_of_the_edited_files(
     try_change, monkeypatch
 ):
     edited = []
@@ -260,7 +260,9 @@ def test_failed_change_script_is_unproven_only_with_both_a_network_error_and_dro
     assert verdicts(trial) == PASSES | {APPLIES: verdict}
 
 
-def test_change_report_suggests_change_port_when_a_connection_to_a_new_port_is_refused(try_change):
+def test_report_suggests_the_change_port_option_when_a_script_cannot_connect_to_a_new_port(
+    try_change,
+):
     listeners = HEALTHY.ports.value.listeners
     state = snapshot(listeners=listeners | {"8081/tcp": listeners["80/tcp"]})
     trial = try_change(state, state, run=ended(7, "nas port 8081: Connection refused"))

@@ -113,7 +113,7 @@ def test_frozen_btrfs_stays_consistent_with_its_original_files_while_the_host_ov
     assert btrfs.files_in(btrfs.copy(regions), files) == files
 
 
-def test_btrfs_check_fails_on_a_copy_that_preserves_superblocks_but_no_other_metadata(btrfs):
+def test_disk_copy_of_a_changing_btrfs_is_corrupt_if_only_the_superblocks_were_snapshotted(btrfs):
     fill(btrfs.mount)
     superblocks = [it for it in btrfs.freeze() if it.start in btrfs_trees.SUPERBLOCKS]
     btrfs.churn()

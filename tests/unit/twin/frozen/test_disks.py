@@ -48,7 +48,7 @@ def test_frozen_disk_returns_snapshot_data_and_digests_for_ranges_that_overlap_a
                 assert disks.digests(1, start, end - start).result() == b"".join(digests)
 
 
-def test_frozen_disk_read_raises_unproven_when_the_snapshot_overflows_right_after_it(
+def test_snapshot_read_raises_unproven_if_the_snapshot_runs_out_of_space_just_after_the_read(
     files, monkeypatch
 ):
     submit = Reader._submit
@@ -110,7 +110,7 @@ def test_zfs_uberblock_search_returns_the_last_txg_written_at_or_before_the_chec
         pytest.param([], [901], None, id="no uberblock"),
     ],
 )
-def test_idle_zfs_pool_keeps_its_old_uberblock_only_if_nothing_was_written_since(
+def test_last_zfs_uberblock_is_selected_only_if_the_pool_stayed_idle_until_the_checkpoint(
     before, after, expected
 ):
     before, after = ([(0, label_with(it, 0, 4096))] for it in (before, after))

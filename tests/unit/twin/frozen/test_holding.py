@@ -199,7 +199,9 @@ def test_releasing_a_snapshot_raises_unproven_when_the_snapshot_was_lost_while_i
     assert not nas.open_faults()
 
 
-def test_halting_drills_removes_a_snapshot_in_use_and_makes_disk_reads_unproven(nas, monkeypatch):
+def test_halt_request_removes_an_in_use_snapshot_and_later_disk_reads_raise_unproven(
+    nas, monkeypatch
+):
     monkeypatch.setattr(holding, "WATCH_S", 0.05)
 
     def drill():
@@ -212,7 +214,7 @@ def test_halting_drills_removes_a_snapshot_in_use_and_makes_disk_reads_unproven(
         drill()
 
 
-def test_disk_reads_raise_unproven_when_lease_renewal_finds_that_the_dead_man_timer_fired(nas):
+def test_reading_a_host_snapshot_raises_unproven_after_the_auto_revert_timer_has_fired(nas):
     def drill():
         with nas.hold() as disks:
             nas.failing["lease"] = FIRED

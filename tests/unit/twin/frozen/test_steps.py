@@ -123,7 +123,7 @@ def test_zfs_checkpoint_is_not_left_behind_when_the_dead_man_timer_fires_during_
 
 
 @pytest.mark.parametrize(("marked", "created"), [(OURS, OURS), ("-", OURS), (OURS, THEIRS)])
-def test_zfs_undo_removes_the_marker_snapshot_of_an_earlier_blackstart_release(
+def test_zfs_undo_removes_the_legacy_snapshot_that_recorded_checkpoint_ownership(
     host, marked, created
 ):
     host.marker.write_text(marked)
@@ -138,7 +138,7 @@ def test_zfs_undo_removes_the_marker_snapshot_of_an_earlier_blackstart_release(
 
 
 @pytest.mark.parametrize("created", [OURS, THEIRS])
-def test_zfs_undo_uses_pool_history_to_discard_only_its_own_checkpoint_when_the_marker_is_gone(
+def test_zfs_cleanup_discards_a_checkpoint_only_if_pool_history_shows_that_this_run_created_it(
     host, created
 ):
     (host.root / "history").write_text(

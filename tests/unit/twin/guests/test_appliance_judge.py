@@ -16,7 +16,7 @@ def classify(omitted=None, **seen):
 
 
 @pytest.mark.parametrize("seen", [{"has_answered": True}, {"prompt_s": 1.0}])
-def test_guest_is_up_once_a_port_answers_or_a_login_prompt_appears(seen):
+def test_guest_counts_as_booted_once_a_network_port_responds_or_a_login_prompt_appears(seen):
     assert Appliance(**seen).is_up
     assert classify(idle_s=LONG_S, **seen) is None
 
@@ -30,7 +30,7 @@ def test_guest_is_up_once_a_port_answers_or_a_login_prompt_appears(seen):
         {"has_answered": True, "dead_end": EMERGENCY},
     ],
 )
-def test_guest_that_is_still_booting_is_neither_up_nor_failed(seen):
+def test_appliance_guest_gets_no_verdict_while_still_booting(seen):
     assert not Appliance(**seen).is_up
     assert classify(**seen) is None
 
@@ -48,9 +48,7 @@ def test_guest_that_is_still_booting_is_neither_up_nor_failed(seen):
         ({"missing": CLOSED, "prompt_s": 1.0, "idle_s": LONG_S}, SERVICES, "port 80"),
     ],
 )
-def test_stuck_or_idle_guest_fails_the_matching_check_with_a_description_of_the_symptom(
-    seen, check, text
-):
+def test_guest_startup_symptom_is_reported_as_a_boot_network_or_service_failure(seen, check, text):
     loss = classify(**seen)
     assert (loss.check, loss.lack) == (check, None)
     assert text in loss.text

@@ -87,7 +87,7 @@ def test_passthrough_and_tpm_devices_of_a_vm_are_recorded_as_omitted_from_its_tw
     assert (vm.obstacle, vm.omitted) == ("", omitted)
 
 
-def test_libvirt_placeholder_domain_needs_no_kvm_and_keeps_its_disks_and_bridge():
+def test_libvirt_domain_reduced_to_a_stub_needs_no_kvm_and_keeps_only_its_disk_and_nic():
     large = domain(disk() + BRIDGE + GPU, more="<cpu mode='host-passthrough'/>")
     parked = fromstring(libvirt.park(large.replace("65536", str(64 << 20))))
     assert (parked.get("type"), parked.findtext("memory")) == ("qemu", str(PARKED_MIB))
@@ -101,7 +101,7 @@ def test_proxmox_config_parser_applies_pending_changes_and_ignores_snapshot_sect
     assert (vm.memory_mib, vm.nics, vm.label) == (2048, (), "100 (web)")
 
 
-def test_proxmox_nic_is_in_the_slot_that_gives_the_name_ens18():
+def test_twin_of_a_proxmox_vm_has_its_first_nic_in_pci_slot_18():
     assert device_of(proxmox_vm(), "virtio-net").endswith("bus=pci.0,addr=0x12")
 
 
@@ -124,7 +124,9 @@ def test_proxmox_placeholder_vm_starts_paused_and_keeps_its_disk_nic_and_hookscr
 
 
 @pytest.mark.parametrize(("on_boot", "restored"), [("start", {"web"}), ("ignore", set())])
-def test_domain_without_autostart_is_restored_only_if_libvirt_guests_starts_it(on_boot, restored):
+def test_vm_without_autostart_is_expected_to_resume_only_if_libvirt_guests_on_boot_is_start(
+    on_boot, restored
+):
     machines = f"@@ libvirt web\n{domain()}\n@@ running web\n<domstatus/>".splitlines()
     found = survey.parse(machines, [f'ON_BOOT="{on_boot}"'])
     assert ([it.id for it in found.vms], found.restored) == (["web"], restored)

@@ -105,7 +105,7 @@ def failure(found):
     return finding
 
 
-def test_hypervisor_is_go_when_its_guest_starts_and_boots(verify):
+def test_hypervisor_passes_verification_when_its_guest_starts_and_boots(verify):
     result, found = verify(Libvirt())
     assert decision(found) == "go"
     assert GUESTS in checks(found, "pass")
@@ -133,7 +133,7 @@ def test_hypervisor_is_no_go_and_names_the_guest_when_the_guest_starts_but_does_
     assert failure(found).problem == "in the virtual machine web, the boot loader hangs"
 
 
-def test_guest_whose_twin_cannot_run_is_unproven_and_can_be_accepted_by_name(verify):
+def test_guest_whose_twin_cannot_run_is_unproven_and_a_risk_acceptance_naming_it_applies(verify):
     _, found = verify(Libvirt(), inner=Unproven("its machine type is microvm"))
     assert decision(found) == "unproven"
     assert GUESTS not in checks(found, "pass")

@@ -30,7 +30,9 @@ def pending(saved, running):
         (PASSTHROUGH, SKYLAKE.format("full", ""), False),
     ],
 )
-def test_libvirt_cpu_change_is_pending_only_with_a_new_model_or_feature(saved, running, is_new):
+def test_saved_libvirt_cpu_config_counts_as_unapplied_only_with_a_new_model_or_feature(
+    saved, running, is_new
+):
     assert pending(domain(more=saved), domain(more=running)) == ("<cpu>",) * is_new
 
 
@@ -46,7 +48,7 @@ def test_libvirt_cpu_change_is_pending_only_with_a_new_model_or_feature(saved, r
         (disk("/srv/new.raw"), "", ()),
     ],
 )
-def test_new_libvirt_device_is_pending_only_if_it_is_neither_running_nor_tested_by_a_twin(
+def test_libvirt_hostdev_or_nic_filter_absent_from_the_running_vm_is_a_pending_change(
     saved, running, names
 ):
     assert pending(domain(saved), domain(running)) == names
@@ -59,6 +61,6 @@ def test_new_libvirt_device_is_pending_only_if_it_is_neither_running_nor_tested_
         ("cpu: host\nmemory: 128\nballoon: 0\ndelete: hostpci0", ()),
     ],
 )
-def test_pending_proxmox_changes_are_listed_only_if_they_depend_on_host_hardware(changes, keys):
+def test_proxmox_parser_reports_only_pending_vm_changes_that_depend_on_host_hardware(changes, keys):
     text = f"{config(cpu='EPYC', hostpci0='01:00')}\n[PENDING]\n{changes}"
     assert survey.parse(["@@ proxmox 100", text], []).vms[0].pending == keys

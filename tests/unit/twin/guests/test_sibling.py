@@ -167,7 +167,7 @@ def test_guest_image_reader_returns_data_appended_after_the_image_was_opened(ove
         assert parts.read(cache, 8 << 20, 512) == b"new".ljust(512, b"\0")
 
 
-def test_raw_image_with_a_qcow2_header_does_not_open_the_file_that_it_names(overlay):
+def test_backing_file_in_a_qcow2_header_is_ignored_when_the_disk_is_declared_as_raw(overlay):
     (image,) = found(libvirt_vm(disk(overlay, "raw"))).images.values()
     assert [it.path for it in image] == [str(overlay)]
 

@@ -90,7 +90,7 @@ systemctl() {
 
 
 @pytest.mark.parametrize(("start", "release"), [(0, 48), (30, 78), (60, 108), (999, 81)])
-def test_injected_delay_ends_45_seconds_after_the_last_awaited_service_starts(
+def test_delayed_dependency_is_released_45_seconds_after_the_dependent_service_starts(
     script, tmp_path, start, release
 ):
     plan = "delay=45 patience=80 limit=300 poll=3 awaited=app.service"

@@ -73,7 +73,7 @@ def test_race_search_reports_only_dependencies_whose_delay_breaks_the_service(ne
     assert pairs(World(home(uses=[(APP, REDIS), (APP, POSTGRES)]), needs).search()) == needs
 
 
-def test_harmless_observed_dependency_is_not_blamed_for_an_unobserved_one():
+def test_race_search_reports_the_undetected_dependency_at_fault_not_a_harmless_known_one():
     search = World(home(uses=[(APP, REDIS)]), {(APP, POSTGRES)}).search()
     assert pairs(search) == {(APP, POSTGRES)}
 
@@ -99,7 +99,7 @@ def test_cascading_failure_of_a_client_is_not_reported_as_a_separate_race():
     assert (pairs(search), search.unproven) == ({(APP, REDIS)}, [])
 
 
-def test_service_that_fails_only_after_longer_than_the_tested_delay_is_not_a_race():
+def test_no_race_is_reported_if_the_service_tolerates_the_configured_dependency_delay():
     def survive_exact_delay(plan, boot):
         return replace(boot, failures={}) if APP in plan.timed else boot
 
@@ -108,7 +108,7 @@ def test_service_that_fails_only_after_longer_than_the_tested_delay_is_not_a_rac
     assert (APP, REDIS) in search.survived
 
 
-def test_failure_that_does_not_recur_is_unproven():
+def test_race_search_is_unproven_when_a_service_failure_cannot_be_reproduced():
     once = [{APP: Failure("port 80 no longer listens")}]
     search = World(home({APP: ()})).search(
         lambda _plan, boot: replace(boot, failures=once.pop() if once else {})
@@ -117,7 +117,7 @@ def test_failure_that_does_not_recur_is_unproven():
     assert "did not happen again" in search.unproven[0]
 
 
-def test_failure_is_unproven_unless_the_service_provably_started_before_the_dependency():
+def test_boot_race_is_unproven_unless_the_failed_service_started_before_its_dependency():
     world = World(home(uses=[(APP, REDIS)]), {(APP, REDIS)})
     search = world.search(lambda _plan, boot: replace(boot, early=boot.early - {*boot.failures}))
     assert search.races == []
@@ -131,7 +131,9 @@ def test_race_search_is_unproven_if_the_injected_delay_had_no_effect():
 
 
 @pytest.mark.parametrize("waiting", [frozenset(), frozenset({APP})])
-def test_service_that_starts_after_the_delay_ends_is_unproven_unless_it_was_waiting(waiting):
+def test_race_is_unproven_if_the_client_neither_started_nor_queued_during_the_injected_delay(
+    waiting,
+):
     search = World(home(uses=[(APP, REDIS)])).search(
         lambda _plan, boot: replace(boot, early=boot.early - {APP}, waiting=waiting)
     )
@@ -140,7 +142,7 @@ def test_service_that_starts_after_the_delay_ends_is_unproven_unless_it_was_wait
 
 
 @pytest.mark.parametrize("uses", [[], [(APP, REDIS)]])
-def test_race_search_finds_a_race_that_a_slow_job_masked_in_one_boot(uses):
+def test_boot_race_is_still_found_when_the_dependent_service_starts_late_in_one_test_boot(uses):
     slow = [frozenset({APP})]
 
     def stall_once(plan, boot):
@@ -151,7 +153,7 @@ def test_race_search_finds_a_race_that_a_slow_job_masked_in_one_boot(uses):
     assert pairs(World(home(uses=uses), {(APP, REDIS)}).search(stall_once)) == {(APP, REDIS)}
 
 
-def test_restart_policy_is_tried_if_the_ordering_does_not_help():
+def test_boot_race_fix_falls_back_to_restart_always_when_unit_ordering_does_not_help():
     def fail_despite_order(plan, boot):
         is_ordered = any(fix.orderings for fix in plan.fixes) and REDIS in plan.held
         return replace(boot, failures=FAILED) if is_ordered else boot
@@ -182,13 +184,13 @@ def test_earlier_race_is_cleared_once_the_service_is_ordered_after_the_dependenc
     assert result(World(home({APP: (provider,)})).search()).clears(APP, provider)
 
 
-def test_mount_that_the_whole_boot_waits_for_is_not_delayed():
+def test_boot_race_search_injects_no_delay_into_a_mount_ordered_before_basic_target():
     search = World(home({"basic.target": (DISK,), APP: ("basic.target",)})).search()
     assert all(DISK not in plan.held for plan in search.rounds)
     assert result(search).clears(APP, DISK)
 
 
-def test_failed_test_boot_is_unproven_and_lists_the_untested_dependencies():
+def test_boot_error_makes_the_race_search_unproven_and_untested_dependencies_are_listed():
     search = Search(home())
     search.next_round()
     search.record_error("ssh fails")
@@ -198,7 +200,7 @@ def test_failed_test_boot_is_unproven_and_lists_the_untested_dependencies():
 
 
 @pytest.mark.parametrize("seed", [*range(60), 80, 249, 478, 664])
-def test_random_host_has_no_false_race_and_none_left_after_the_fixes(seed):
+def test_race_search_on_random_unit_graphs_fixes_every_race_without_false_positives(seed):
     chance = random.Random(seed)
     after, uses = {}, []
     for name in (f"s{number}.service" for number in range(6)):

@@ -48,7 +48,7 @@ def survey(references=None, lost=()):
     return Survey(state, Ordering(dict.fromkeys(UNITS, ())), references, lost).topology()
 
 
-def test_dependencies_to_delay_include_those_without_an_observed_client():
+def test_race_survey_lists_potential_boot_dependencies_even_if_no_service_is_seen_using_them():
     topology = survey()
     assert {name: provider.kind for name, provider in topology.providers.items()} == {
         NETWORK: Kind.NETWORK,

@@ -157,7 +157,7 @@ def test_drills_run_without_warnings_when_the_twins_first_boot_matches_the_real_
         ("guest web", None, "blackstart-start-web", "guest web does not run"),
     ],
 )
-def test_item_missing_after_the_twins_first_boot_is_started_with_a_warning(
+def test_mount_container_or_guest_down_after_the_twins_first_boot_is_started_with_a_warning(
     booted, broken, state, command, text
 ):
     booted.broken[broken], booted.fixes[command] = state, broken
@@ -237,14 +237,14 @@ def test_ups_driver_is_unproven_and_not_restarted_when_the_twin_lacks_its_usb_de
     assert not [it for _, it in booted.commands if "systemctl start" in it]
 
 
-def test_first_boot_masks_a_unit_with_missing_hardware_before_starting_missing_guests(booted):
+def test_twin_setup_masks_a_unit_that_lacks_hardware_before_starting_guests_that_are_down(booted):
     booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
     assert booted.drill(with_lost_ups(booted)) == (True, Unproven.exit_code)
     changes = [it for _, it in booted.commands if "ln -sf" in it or "blackstart-start-web" in it]
     assert ["ln -sf" in it for it in changes] == [True, False]
 
 
-def test_first_boot_does_not_compare_a_twin_again_once_it_matches_its_host(booted):
+def test_twin_startup_stops_polling_a_twin_whose_state_already_matches_the_real_host(booted):
     booted.broken["guest web"], booted.fixes["blackstart-start-web"] = None, "guest web"
     booted.drill(home.plan())
     compared = [host for host, it in booted.commands if it == "compare"]
@@ -304,7 +304,9 @@ def test_first_boot_masks_and_excludes_a_unit_that_needs_physical_hardware(boote
     ] == ["hv"]
 
 
-def test_nas_without_a_twin_is_replaced_by_tmpfs_and_the_run_is_unproven_unless_accepted(booted):
+def test_nas_without_a_twin_becomes_tmpfs_and_the_drill_is_unproven_unless_the_risk_is_accepted(
+    booted,
+):
     assert booted.drill(home.plan(missing=["nas"])) == (True, Unproven.exit_code)
     assert "UNPROVEN nas has no twin" in booted.output
     assert [host for host, it in booted.commands if "What=tmpfs" in it] == ["hv"]
@@ -314,7 +316,7 @@ def test_nas_without_a_twin_is_replaced_by_tmpfs_and_the_run_is_unproven_unless_
 
 
 @pytest.mark.parametrize(("changed", "code"), [([(0, 7)], Unproven.exit_code), ([], 0)])
-def test_twin_drill_is_unproven_when_a_file_system_error_follows_block_changes_on_the_host(
+def test_twin_drill_with_a_file_system_error_is_unproven_if_the_source_disk_changed_meanwhile(
     booted, changed, code
 ):
     booted.kernel_log, booted.changed_blocks = "EXT4-fs error (device vda1): bad inode", changed
@@ -322,7 +324,9 @@ def test_twin_drill_is_unproven_when_a_file_system_error_follows_block_changes_o
     assert ("the results above prove nothing" in booted.output) is bool(changed)
 
 
-def test_first_boot_fails_when_a_different_unit_fails_in_each_of_two_boots(booted, monkeypatch):
+def test_twin_cold_start_fails_when_one_unit_fails_and_another_fails_on_the_retry(
+    booted, monkeypatch
+):
     def read(name, usual=booted.read):
         unit = "cron.service" if ("all", "new") in booted.commands else "nginx.service"
         booted.broken["nas"] = states.snapshot({**states.UNITS, unit: states.FAILED})
@@ -334,14 +338,16 @@ def test_first_boot_fails_when_a_different_unit_fails_in_each_of_two_boots(boote
     assert "UNPROVEN nas: nginx.service has failed" in booted.output
 
 
-def test_first_boot_fails_without_restarting_units_when_an_http_status_changes_to_404(booted):
+def test_twin_cold_start_fails_and_restarts_no_unit_when_an_http_status_changes_from_200_to_404(
+    booted,
+):
     booted.broken["hv"] = states.snapshot(answers=web_site(404))
     assert booted.drill(with_hv(states.snapshot(answers=web_site(200)))) == (False, 1)
     assert "answered 200, and now 404" in booted.output
     assert not [it for _, it in booted.commands if "systemctl start" in it]
 
 
-def test_drills_on_twins_keep_the_inventorys_compare_section():
+def test_twin_inventory_inherits_the_exclude_ports_setting_of_the_real_inventory():
     inventory = parse(f"{home.TEXT}compare: {{exclude_ports: [9100]}}\n", "home.yaml")
     assert home.plan(inventory).inventory.compare.exclude_ports == (9100,)
 
@@ -349,7 +355,7 @@ def test_drills_on_twins_keep_the_inventorys_compare_section():
 @pytest.mark.parametrize(
     ("item", "result"), [("nginx.service", (True, 0)), ("a.service", (False, 1))]
 )
-def test_first_boot_passes_with_a_failed_unit_only_if_that_unit_is_the_accepted_item(
+def test_failed_unit_on_first_twin_boot_blocks_drills_unless_the_inventory_exempts_that_unit(
     booted, item, result
 ):
     units = states.UNITS | {"nginx.service": states.FAILED}

@@ -27,7 +27,7 @@ def pytest_words(tmp_path, monkeypatch):
     return run
 
 
-def test_drill_twin_selects_the_cold_start_scenario_by_default_and_passes_no_arm_option(
+def test_drill_with_twin_option_defaults_to_cold_start_and_does_not_pass_the_arm_flag_to_pytest(
     pytest_words,
 ):
     words = pytest_words("--twin", "--twin-of", "web")

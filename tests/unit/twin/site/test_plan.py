@@ -87,7 +87,7 @@ def test_twins_inventory_allows_only_faults_that_apply_to_each_twin():
     assert HOME.may_break("hv") == {}
 
 
-def test_twin_network_gives_the_local_machine_its_real_address_and_the_routers_address():
+def test_control_machine_has_both_its_real_ip_and_the_gateway_ip_on_the_twin_network():
     layout = home.plan().layout
     assert layout.sources == {ip_network("192.0.2.0/24"): ("twin0", ip_address("192.0.2.77"))}
     assert list(layout.addresses) == [ip_interface("192.0.2.77/24"), ip_interface("192.0.2.1/24")]
@@ -112,7 +112,7 @@ def test_twin_network_never_gives_the_local_machine_an_address_that_a_twin_uses(
     assert not layout.twin_addresses & {it.ip for it in layout.addresses}
 
 
-def test_site_plan_substitutes_and_reports_a_dhcp_and_dns_server_that_has_no_twin():
+def test_site_plan_lists_stub_dhcp_and_dns_servers_when_the_real_server_has_no_twin():
     plan = home.plan(missing=["infra"])
     offered = {str(it.address) for it in plan.layout.leases["twin0"].values()}
     assert offered == {"192.0.2.10/24", "192.0.2.20/24", "192.0.2.80/24"}
@@ -128,7 +128,7 @@ def test_site_plan_substitutes_and_reports_a_dhcp_and_dns_server_that_has_no_twi
         assert expected in text
 
 
-def test_site_plan_substitutes_the_mounts_of_a_nas_that_has_no_twin():
+def test_site_plan_marks_network_mounts_for_stubbing_when_their_nas_has_no_twin():
     assert home.plan().substituted_mounts("hv") == []
     plan = home.plan(missing=["nas"])
     assert plan.substituted_mounts("hv") == ["/mnt/media"]
@@ -155,7 +155,7 @@ def test_twin_of_a_node_behind_nat_uses_its_internal_address_and_a_host_key_alia
 
 
 @pytest.mark.parametrize(("available", "size"), [(40000, 16384), (9500, 4000), (2000, 2500)])
-def test_twin_memory_shrinks_from_the_hosts_size_toward_its_usage_when_memory_is_short(
+def test_twin_gets_the_real_hosts_ram_size_if_available_and_never_less_than_its_used_ram(
     available, size
 ):
     big = host(segment("192.0.2.10/24"), memory_mib=16200, used_mib=2000)
@@ -172,7 +172,7 @@ def test_site_plan_raises_unproven_when_the_twins_need_more_memory_than_is_avail
     ("host_has_kvm", "architecture", "left_out"),
     [(True, "aarch64", True), (True, "x86_64", False), (False, "aarch64", False)],
 )
-def test_site_scan_excludes_a_vm_only_when_its_host_has_kvm_and_the_twin_would_not(
+def test_vm_gets_no_twin_if_the_real_hypervisor_has_kvm_but_nested_kvm_is_unavailable(
     monkeypatch, host_has_kvm, architecture, left_out
 ):
     known = home.originals()

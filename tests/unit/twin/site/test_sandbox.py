@@ -75,9 +75,7 @@ def test_sandboxed_drill_can_connect_to_no_outside_server_except_the_ssh_agent(
     assert (seen["state"], seen["proxy"]) == (str(sandbox.SCRATCH), None)
 
 
-def test_sandbox_handover_is_refused_when_the_process_is_in_the_real_network_namespace(
-    monkeypatch, tmp_path
-):
+def test_twin_sandbox_refuses_to_start_in_the_real_network_namespace(monkeypatch, tmp_path):
     file = tmp_path / "handover"
     namespace = Path("/proc/self/ns/net").stat().st_ino
     file.write_bytes(pickle.dumps(sandbox.Handover(None, {}, namespace)))

@@ -7,7 +7,9 @@ from blackstart.twin.upgrade.devices import supported
 from tests.unit.collect.local import LocalRunner, tool
 
 
-def test_device_counts_as_supported_when_its_driver_is_built_in_or_a_module_of_any_name(tmp_path):
+def test_storage_controller_or_nic_is_supported_with_a_built_in_driver_or_a_modalias_match(
+    tmp_path,
+):
     (tmp_path / "bus/pci/drivers/ahci").mkdir(parents=True)
     tool(tmp_path, "modprobe", "case $3 in pci:v2*|pci:v4*) ;; *) exit 1 ;; esac")
 

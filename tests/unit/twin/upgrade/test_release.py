@@ -89,7 +89,7 @@ def test_release_switch_raises_unproven_when_os_release_has_no_codename(system):
         release.switch_release(system.session(), "new", 600)
 
 
-def test_release_switch_raises_unproven_when_apt_requests_more_lists_than_the_limit(
+def test_distro_upgrade_raises_unproven_when_apt_requests_too_many_package_lists(
     system, monkeypatch
 ):
     monkeypatch.setattr(release, "MOST_REQUESTS", 0)

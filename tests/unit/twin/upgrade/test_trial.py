@@ -297,7 +297,7 @@ def test_twin_arguments_for_a_rerun_include_the_release_option():
     assert given.arguments == ("--twin", "--release", "trixie")
 
 
-def test_network_error_in_a_package_script_is_a_failure_when_the_twin_dropped_no_frames(run):
+def test_network_error_in_a_package_script_is_a_failure_if_twin_isolation_blocked_no_traffic(run):
     trial = run(result=failed("curl: Could not resolve host: example.org"), dropped=[])
     assert [it.lack for it in trial.losses] == [None]
 
@@ -310,5 +310,7 @@ def test_upgrade_fails_when_a_previously_unproven_service_now_fails_without_a_tw
 @pytest.mark.parametrize(
     ("upgrade", "given", "gib"), [(False, None, 4), (True, None, 16), (True, "2G", 2)]
 )
-def test_default_twin_io_limit_is_larger_for_an_upgrade(upgrade, given, gib):
+def test_twin_disk_io_limit_defaults_to_16_gib_for_an_upgrade_and_4_gib_otherwise(
+    upgrade, given, gib
+):
     assert options(upgrade=upgrade, twin=True, twin_limit=given).limit == gib << 30
