@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby
 from typing import Any
 
 from blackstart.hoststate.assessment import describe_consequences
@@ -154,10 +155,16 @@ def summary(trial: Trial) -> str:
     times = {1: "once", 2: "twice"}.get(len(trial.boots), f"{len(trial.boots)} times")
     kernel = " with a generic kernel, not its own" if trial.kernel else ""
     return (
-        f"a twin of {trial.name} was booted {times} ({', '.join(trial.boots)}){kernel}: "
+        f"a twin of {trial.name} was booted {times} ({_boot_kinds(trial.boots)}){kernel}: "
         f"{trial.cache.fetched >> 20} MiB read in {minutes}:{seconds:02}"
         f"{describe_counts(assess_twin(trial), trial)}{_guests(trial)}"
     )
+
+
+def _boot_kinds(boots: Sequence[str]) -> str:
+    """List the kinds of boots in order, with a count for more than two in a row."""
+    runs = ((kind, len([*run])) for kind, run in groupby(boots))
+    return ", ".join(f"{kind} x{n}" if n > 2 else ", ".join([kind] * n) for kind, n in runs)
 
 
 def _guests(trial: Trial) -> str:

@@ -73,8 +73,7 @@ def twin_options(command: F) -> F:
             is_flag=True,
             help=(
                 "With --twin: boot the copy again with a late network, DNS server, disk or "
-                "database, and name the services that do not recover. Experimental: tested in "
-                "containers, not yet in QEMU."
+                "database, and name the services that do not recover."
             ),
         ),
         click.option(

@@ -169,6 +169,7 @@ def compared(*losses):
         (trial(), "once (power cut): 3 MiB read in 2:05"),
         (trial(boots="ab"), "twice (a, b)..."),
         (trial(boots="abc"), "3 times (a, b, c)..."),
+        (trial(boots="aabbb"), "5 times (a, a, b x3)..."),
         (trial(booted_guests=["a"], guests=SimpleNamespace(remarks=["b"])), "their own: a; b"),
         (compared(), "1 route came back"),
         (compared(replace(FAILED, lack=MINOR)), "1 route came back"),
