@@ -75,6 +75,7 @@ class RaceTest(Record):
 
     Attributes:
         survived: For each provider that was proven late, the services that recovered.
+        suspected: The services that passed the comparison with a warning that a delay caused.
         unproven: Each reason why the test is incomplete.
         is_of_change: Whether the twin was changed first, so that the result is not the host's.
     """
@@ -82,6 +83,7 @@ class RaceTest(Record):
     host: str
     confirmed: tuple[ConfirmedRace, ...] = ()
     survived: dict[str, tuple[str, ...]] = Field(default_factory=dict)
+    suspected: tuple[str, ...] = ()
     unproven: tuple[str, ...] = ()
     evidence: tuple[str, ...] = ()
     is_of_change: bool = False

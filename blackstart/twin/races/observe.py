@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from blackstart.hoststate import logs
-from blackstart.hoststate.assessment import EVIDENCE_LINES
+from blackstart.hoststate.assessment import EVIDENCE_LINES, Assessment
 from blackstart.hoststate.behaviour.errors import new_errors
 from blackstart.hoststate.causes import owner_of
-from blackstart.hoststate.changes import ANY_CONTAINER
+from blackstart.hoststate.changes import ANY_CONTAINER, join_first_names
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.startup.dependencies import mount_holding, name_servers
 from blackstart.hoststate.startup.symptoms import suspects_of
@@ -17,11 +17,12 @@ from blackstart.hoststate.subjects.mounts import mount_unit
 from blackstart.model.races import NAMES
 from blackstart.twin.blame.examiner import clean
 from blackstart.twin.comparison import Baseline
-from blackstart.twin.loss import GUESTS, Loss
+from blackstart.twin.loss import GUESTS, RESEMBLES, Lack, Loss
 from blackstart.twin.races.holds import Journal
 from blackstart.twin.races.model import Failure, Observation, Round
 
 _STARTED_PARTS = ("units", "user_units", "containers", "podman")
+_STILL_RUNS = Lack("the service still runs, and may or may not have recovered", minor=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,12 +31,14 @@ class Control:
 
     Attributes:
         known: The keys of its losses.
+        warnings: The keys of its warnings.
         stopped: The units and containers that did not run.
     """
 
     baseline: Baseline
     known: frozenset[tuple[str, str]]
     stopped: frozenset[str]
+    warnings: frozenset[str]
 
     @classmethod
     def of(cls, baseline: Baseline, twin: HostState, losses: Iterable[Loss]) -> Control:
@@ -52,17 +55,32 @@ class Control:
                 )
             )
             baseline = replace(baseline, self_contained=self_contained)
-        known = [*losses, *baseline.compare(twin)[0]]
+        compared, result = baseline.compare(twin)
+        known, warnings = (
+            [*losses, *compared],
+            frozenset(problem.key for problem in result.warnings),
+        )
         problems = (problem for loss in known for problem in (loss.problem, *loss.consequences))
         stopped = {
             owner_of(problem) for problem in problems if problem and problem.part in _STARTED_PARTS
         }
-        return cls(baseline, frozenset(loss.key for loss in known), frozenset(stopped - {""}))
+        return cls(
+            baseline, frozenset(loss.key for loss in known), frozenset(stopped - {""}), warnings
+        )
 
     def is_new(self, loss: Loss) -> bool:
         """Return whether a delay may have caused a loss."""
         is_minor = loss.lack is not None and loss.lack.minor
         return not (is_minor or loss.key in self.known or consumer_of(loss) in self.stopped)
+
+    def suspicions(self, plan: Round, result: Assessment) -> Iterator[Loss]:
+        """Yield a non-blocking result for each running service that a delay has changed."""
+        held = join_first_names(sorted(plan.held))
+        for problem in result.warnings:
+            if problem.part == "behaviour" and problem.key not in self.warnings:
+                text = logs.explain(problem, (), result.before, result.after)
+                text = f"in a boot that delayed {held}, {text}"
+                yield Loss(RESEMBLES, owner_of(problem), text, lack=_STILL_RUNS)
 
 
 def consumer_of(loss: Loss) -> str:

@@ -18,7 +18,9 @@ from blackstart.twin.races.survey import ENGINES
 NOT_TESTED = "not tested for races: "
 
 
-def build(empty: RaceTest, search: Search, real_boot: Timeline) -> RaceTest:
+def build(
+    empty: RaceTest, search: Search, real_boot: Timeline, suspected: Iterable[str] = ()
+) -> RaceTest:
     """Fill in a result. Its evidence is a summary, followed by each thing that was not tested."""
     topology = search.topology
     # Such a provider needs no boot. Listing it closes a race that was fixed by removing `nofail`.
@@ -32,6 +34,7 @@ def build(empty: RaceTest, search: Search, real_boot: Timeline) -> RaceTest:
     fields = {
         "confirmed": tuple(_confirmed(empty.host, case, real_boot) for case in search.confirmed),
         "survived": _by_provider(search.survived | ordered),
+        "suspected": tuple(sorted({*suspected} - {case.consumer for case in search.confirmed})),
         "unproven": tuple(dict.fromkeys(search.unproven)),
         "evidence": (_summary(empty.host, search), *(NOT_TESTED + gap for gap in _gaps(search))),
     }
@@ -41,6 +44,8 @@ def build(empty: RaceTest, search: Search, real_boot: Timeline) -> RaceTest:
 def summary_lines(test: RaceTest) -> Iterator[str]:
     """Yield what was tested and what was not, for the verdict."""
     yield from test.evidence[:1]
+    if names := join_first_names(test.suspected):
+        yield f"{test.host}: still ran, but may have lost a race: {names} (--all shows why)"
     if gaps := [line.removeprefix(NOT_TESTED) for line in test.evidence[1:]]:
         more = f"; and {len(gaps) - 3} more (--json lists all)" if gaps[3:] else ""
         yield f"{test.host}: {NOT_TESTED}{'; '.join(gaps[:3])}{more}"

@@ -40,6 +40,7 @@ class RaceTrial:
         self._search = Search(Topology({}, ()))
         self._real_boot = Timeline()
         self._applied: tuple[Fix, ...] = ()
+        self._suspicions: dict[str, Loss] = {}
 
     def run(self) -> None:
         """Run all rounds. Whatever prevents that makes the result unproven."""
@@ -56,10 +57,12 @@ class RaceTrial:
         except (Unproven, DriverError, OSError) as error:
             reason = str(error).removeprefix(f"{trial.name}: ")
             self._search.stop(f"the test for races did not finish: {reason}")
-        self._publish()
+        trial.losses += [self._suspicions[name] for name in self._publish().suspected]
 
-    def _publish(self) -> None:
-        self._trial.races = report.build(self._empty, self._search, self._real_boot)
+    def _publish(self) -> RaceTest:
+        result = report.build(self._empty, self._search, self._real_boot, self._suspicions)
+        self._trial.races = result
+        return result
 
     def _prepare(self) -> None:
         trial, last = self._trial, self._trial.last
@@ -95,6 +98,8 @@ class RaceTrial:
             self._search.record_error("; ".join(loss.explanation for loss in outcome.losses))
             self._reset()
             return
+        for suspicion in self._control.suspicions(plan, outcome.assessment):
+            self._suspicions.setdefault(suspicion.subject, suspicion)
         with trial.session() as session:
             journal = holds.Journal.read(session, topology, outcome.assessment.after)
             lost = sorted({*map(consumer_of, losses), *journal.marked("rescued")} - {""})

@@ -8,6 +8,7 @@ import pytest
 from blackstart.cli import verify, verify_twin, watch
 from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.trials import merge, no_twin, result_of
+from blackstart.twin.loss import RESEMBLES, Lack, Loss
 from blackstart.twin.races.search import Search
 from blackstart.twin.races.trial import RaceTrial
 from blackstart.twin.trial import Trial
@@ -82,3 +83,18 @@ def test_boot_race_result_survives_pickling_for_a_dask_worker(home):
 def test_watch_passes_the_races_option_to_its_scheduled_runs():
     options = {"twin": "weekly", "races": True, "twin_limit": None, "twin_cache": None}
     assert "--races" in watch._build_run_command(Path("home.yaml"), "04:30", options)
+
+
+def test_possible_race_is_named_in_the_summary_and_does_not_block(home, model, monkeypatch):
+    def run_round(self, plan):
+        lack = Lack("it still runs", minor=True)
+        self._suspicions[APP] = Loss(RESEMBLES, APP, "No data found", lack=lack)
+        self._search.record(model.boot(plan))
+
+    monkeypatch.setattr(RaceTrial, "_run_round", run_round)
+    assert "may have lost" not in home.run("verify --twin --races").stdout  # it is confirmed
+    model.topology = model.topology.with_orderings([(APP, REDIS)])
+    result = home.run("verify --twin --races --all")
+    assert result.exit_code == 0
+    assert f"may have lost a race: {APP}" in result.stdout
+    assert "No data found" in result.stdout

@@ -1,14 +1,18 @@
 """Which providers and consumers are found in a host's state, and which losses count."""
 
 import subprocess
+from dataclasses import replace
+
+import pytest
 
 from blackstart.hoststate.behaviour.model import Behaviour, Connection, Listening, Service
 from blackstart.hoststate.model import Container, Interface, Listener, Mount, Unit
 from blackstart.hoststate.startup.ordering import Ordering
 from blackstart.model.races import NETWORK
-from blackstart.twin.races.model import Kind
+from blackstart.twin.races.model import Kind, Round
 from blackstart.twin.races.observe import Control, consumer_of
 from blackstart.twin.races.survey import SH, Survey
+from tests.unit.hoststate.behaviour import hosts
 from tests.unit.twin.races.world import APP, DISK, DNS, REDIS, VPN
 from tests.unit.twin.states import FAILED, MOUNTS, RUNNING, baseline, snapshot
 
@@ -89,3 +93,23 @@ def test_unit_that_also_fails_in_an_undelayed_boot_is_not_reported_as_a_race():
     control = Control.of(baseline(), ordinary, ())
     losses, _ = control.baseline.compare(delayed)
     assert [*map(consumer_of, filter(control.is_new, losses))] == ["nginx.service"]
+
+
+@pytest.mark.parametrize(
+    ("ordinary", "delayed", "is_suspected"),
+    [((), (3,), True), ((3,), (3,), False), ((), (3, 8, 13), False), ((), (), False)],
+    ids=["once", "also without a delay", "until a retry succeeds", "never"],
+)
+def test_running_service_is_a_possible_race_if_a_delay_makes_it_log_an_error_once(
+    ordinary, delayed, is_suspected
+):
+    def boot(boot_id, times):
+        log = [("No data found on the drive", *times)] if times else []
+        return hosts.host({APP: hosts.service(log=log)}, boot_id)
+
+    control = Control.of(replace(baseline(), state=boot("host", ())), boot("twin", ordinary), ())
+    losses, result = control.baseline.compare(boot("delayed", delayed))
+    suspicions = [*control.suspicions(Round(frozenset({DISK})), result)]
+    assert not any(map(control.is_new, losses))
+    assert [loss.subject for loss in suspicions] == ([APP] if is_suspected else [])
+    assert all(DISK in loss.text and "No data found" in loss.text for loss in suspicions)
