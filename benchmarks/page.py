@@ -522,23 +522,12 @@ COMPONENTS: Sections = {
 }
 
 
-def again(stored: dict[str, dict[str, Any]]) -> Iterator[str]:
-    """Describe whether the figures agree with those of the previous run."""
-    figures = [
-        (f"{name}, {what}", now, result["before"][what])
-        for name, result in stored.items()
-        for what, now in result.get("figures", {}).items()
-        if what in result.get("before", {})
-    ]
-    differing = [(what, now, before) for what, now, before in figures if not agree(now, before)]
-    yield "\n## Repeatability\n"
-    yield f"{len(figures) - len(differing)} of {len(figures)} figures agree with the previous run."
-    yield "Two figures agree if, after scaling for the computer's speed, they differ by at most"
-    yield f"the spread within one run, or by {ALIKE}%."
-    if differing:
-        yield "These differ, possibly because blackstart or the benchmark changed between the runs:"
-    for what, now, before in differing:
-        yield f"\n- {what}: {spread(now)}, previously {spread(before)}"
+def changed_figures(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the figures that differ from the previous run, scaled for the computer's speed."""
+    for what, now in result.get("figures", {}).items():
+        before = result.get("before", {}).get(what)
+        if before and not agree(now, before):
+            yield f"{what}: {spread(now)}; the previous run had {spread(before)}"
 
 
 def agree(one: list[float], other: list[float]) -> bool:
@@ -554,11 +543,13 @@ def spread(figure: list[float]) -> str:
 
 
 def print_remarks(name: str, result: dict[str, Any]) -> None:
-    """Print a benchmark's goals and its profile."""
+    """Print a benchmark's goals, its profile, and the figures that have changed."""
     sections = COMMANDS | COMPONENTS
     if name in sections:
         _, section = sections[name]
         print(*(line for line in section(result) if isinstance(line, Remark)), sep="\n")
+    for line in changed_figures(result):
+        print(line)
 
 
 def render(sections: Sections, stored: dict[str, dict[str, Any]]) -> Iterator[str]:
@@ -578,7 +569,7 @@ def write() -> None:
     """Write both pages from the stored results."""
     stored = {file.stem: json.loads(file.read_text()) for file in sorted(RESULTS.glob("*.json"))}
     PAGE.write_text("\n".join([HEAD, *render(COMMANDS, stored), ""]))
-    details = [DETAILS_HEAD, *render(COMPONENTS, stored), *again(stored), ""]
+    details = [DETAILS_HEAD, *render(COMPONENTS, stored), ""]
     DETAILS_PAGE.write_text("\n".join(details))
 
 

@@ -1,7 +1,4 @@
-"""Keeps the result of a benchmark beside that of the run before it, and shows both.
-
-A figure that was right comes again: ``benchmarks/README.md`` says whether it did.
-"""
+"""Store the result of a benchmark, and print how it differs from the previous run."""
 
 from __future__ import annotations
 

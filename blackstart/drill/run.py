@@ -455,7 +455,7 @@ class Run:
         self._log.close()
 
     def _wait_for_recovery(self) -> float | None:
-        """Wait for the probed targets, and return the time at which the result was certain."""
+        """Wait for the probed targets, and return ``Recovery.confirmed_at``."""
         plan, clock = self._plan, self._clock
         counted_from = self._began_at + (self._withheld_s or 0.0)
         left = self._terms.budget_s - (clock.monotonic() - counted_from)

@@ -67,13 +67,8 @@ class RecoveryWait:
         while True:
             self._refresh_lost_guests()
             now, missing = clock.monotonic(), self._unrecovered_subjects()
-            if isinstance(self.probes, ProbeRunner) and not any(
-                map(self._may_still_return, missing)
-            ):
-                # A request that the fault has dropped may still be pending.
-                missing = tuple(
-                    sorted({*self.probes.flush(), *missing, *self._unrecovered_subjects()})
-                )
+            if not any(map(self._may_still_return, missing)):
+                missing = self._add_pending_failures(missing)
             waiting = [name for name in missing if self._may_still_return(name)]
             if not waiting:
                 return Recovery(missing, self._lost, now)
@@ -86,6 +81,13 @@ class RecoveryWait:
                 self._has_been_healthy_for(name, self.hold_s - NEARLY_S) for name in waiting
             )
             clock.sleep(self.site.poll_s if nearly else POLL_S)
+
+    def _add_pending_failures(self, missing: tuple[str, ...]) -> tuple[str, ...]:
+        """Wait for the pending requests, and add the subjects that fail meanwhile."""
+        if not isinstance(self.probes, ProbeRunner):  # simulated probes answer at once
+            return missing
+        failed = self.probes.flush()
+        return tuple(sorted({*missing, *failed, *self._unrecovered_subjects()}))
 
     def _may_still_return(self, subject: str) -> bool:
         if guest_hosting_subject(self.site.inventory, subject) in self._lost:

@@ -31,7 +31,8 @@ def hosts_due_for_twin(  # noqa: PLR0913
 ) -> dict[str, str]:
     """Return the nodes whose twin should be booted now, each with the reason.
 
-    An open boot race is a reason only for twins that test ``races``, since no other can close it.
+    ``races`` says whether the twins run with ``--races``. Only then does an open boot race count,
+    because an ordinary twin cannot close it.
     """
     due = {}
     failures = [

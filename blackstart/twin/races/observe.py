@@ -44,6 +44,7 @@ class Control:
     def of(cls, baseline: Baseline, twin: HostState, losses: Iterable[Loss]) -> Control:
         """Describe the boot that led to the state ``twin``, and to these losses."""
         # What the shutdown has killed is a result of the previous round.
+        # A delayed boot does not read the kernel modules.
         baseline = replace(baseline, omit=(*baseline.omit, "killed", "modules"))
         old, new = baseline.state.behaviour.value, twin.behaviour.value
         if old is not None and new is not None:
@@ -56,10 +57,8 @@ class Control:
             )
             baseline = replace(baseline, self_contained=self_contained)
         compared, result = baseline.compare(twin)
-        known, warnings = (
-            [*losses, *compared],
-            frozenset(problem.key for problem in result.warnings),
-        )
+        known = [*losses, *compared]
+        warnings = frozenset(problem.key for problem in result.warnings)
         problems = (problem for loss in known for problem in (loss.problem, *loss.consequences))
         stopped = {
             owner_of(problem) for problem in problems if problem and problem.part in _STARTED_PARTS
@@ -74,7 +73,7 @@ class Control:
         return not (is_minor or loss.key in self.known or consumer_of(loss) in self.stopped)
 
     def suspicions(self, plan: Round, result: Assessment) -> Iterator[Loss]:
-        """Yield a non-blocking result for each running service that a delay has changed."""
+        """Yield a non-blocking result for each behaviour warning that only a delayed boot has."""
         held = join_first_names(sorted(plan.held))
         for problem in result.warnings:
             if problem.part == "behaviour" and problem.key not in self.warnings:

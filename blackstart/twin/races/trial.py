@@ -57,7 +57,8 @@ class RaceTrial:
         except (Unproven, DriverError, OSError) as error:
             reason = str(error).removeprefix(f"{trial.name}: ")
             self._search.stop(f"the test for races did not finish: {reason}")
-        trial.losses += [self._suspicions[name] for name in self._publish().suspected]
+        result = self._publish()
+        trial.losses += [self._suspicions[name] for name in result.suspected]
 
     def _publish(self) -> RaceTest:
         result = report.build(self._empty, self._search, self._real_boot, self._suspicions)
@@ -144,8 +145,9 @@ class DelayedBoot(Boot):
             trial.stage = f"{label}: {stage}"
 
         super().__init__(trial.machine, expected, show, trial.passphrase_source())
-        # The usual boots have compared the rest, which no delay can change.
-        self._states.reader.is_brief, self._states.reads_modules = True, False
+        # Skip the details of idle units and the kernel modules; the usual boots compare those.
+        self._states.reader.is_brief = True
+        self._states.reads_modules = False
         self._is_new = is_new
         self._released_at: float | None = None
         self._latest_release = time.monotonic() + expected.timeout_s / 2
