@@ -483,7 +483,7 @@ class Run:
                 Reminder(clock, self._log.note),
                 lambda: self._states.read_during_hold(self._targets),
             )
-            ended = wait.run(max(left, 0.0))
+            ended = wait.run(max(left, 0.0), reverted_at=clock.monotonic())
             self._log.write("recover.end", missing=ended.missing, lost=dict(ended.lost))
             self._missing, self._stopped_guests = ended.missing, tuple(ended.lost)
             for reason in ended.lost.values():

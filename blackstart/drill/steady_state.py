@@ -8,6 +8,7 @@ keeps waiting for guests under high availability, which start later.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
@@ -60,18 +61,26 @@ class RecoveryWait:
     _last_status: str = ""
     _refreshed_at: float | None = None
 
-    def run(self, bound_s: float) -> Recovery:
-        """Wait for recovery for at most ``bound_s`` seconds, and return what did not recover."""
+    def run(self, bound_s: float, reverted_at: float = -math.inf) -> Recovery:
+        """Wait for recovery for at most ``bound_s`` seconds, and return what did not recover.
+
+        A short fault can fall between two requests, so every probe must first send one after
+        ``reverted_at``, even if that takes longer than ``bound_s``.
+        """
         clock = self.site.clock
         deadline = clock.monotonic() + bound_s
         while True:
             self._refresh_lost_guests()
+            is_current = self._has_probed_all_since(reverted_at)
             now, missing = clock.monotonic(), self._unrecovered_subjects()
             if not any(map(self._may_still_return, missing)):
                 missing = self._add_pending_failures(missing)
             waiting = [name for name in missing if self._may_still_return(name)]
-            if not waiting:
+            if not waiting and is_current:
                 return Recovery(missing, self._lost, now)
+            if not waiting:
+                clock.sleep(self.site.poll_s)
+                continue
             self._report_progress(waiting)
             if clock.monotonic() >= deadline:
                 return Recovery(self._unrecovered_subjects(), self._lost)
@@ -81,6 +90,9 @@ class RecoveryWait:
                 self._has_been_healthy_for(name, self.hold_s - NEARLY_S) for name in waiting
             )
             clock.sleep(self.site.poll_s if nearly else POLL_S)
+
+    def _has_probed_all_since(self, at: float) -> bool:
+        return not isinstance(self.probes, ProbeRunner) or self.probes.has_probed_all_since(at)
 
     def _add_pending_failures(self, missing: tuple[str, ...]) -> tuple[str, ...]:
         """Wait for the pending requests, and add the subjects that fail meanwhile."""

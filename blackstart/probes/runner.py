@@ -56,6 +56,7 @@ class _Track:
     open: list[float] = field(default_factory=list)
     skipped: int = 0
     asked: int = 0
+    last_sent_at: float = -math.inf
     broken: str | None = None
     unsendable_at: float = -math.inf
     unsendable: str | None = None
@@ -218,6 +219,11 @@ class ProbeRunner:
             shortest = min(shortest, seconds)
         return shortest
 
+    def has_probed_all_since(self, at: float) -> bool:
+        """Return whether every working probe has sent a request at ``at`` or later."""
+        with self._lock:
+            return all(track.broken or track.last_sent_at >= at for track in self._tracks)
+
     def flush(self) -> set[str]:
         """Wait for the requests that are pending now, and return the subjects of failed ones."""
         longest_s = max((track.probe.timeout_s for track in self._tracks), default=0.0)
@@ -370,6 +376,7 @@ class ProbeRunner:
         with self._lock:
             track.open.append(at)
             track.asked += 1
+            track.last_sent_at = at
         return at
 
     def _finish_request(

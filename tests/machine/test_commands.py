@@ -31,8 +31,10 @@ restores:
     sentinel: /var/lib/www/index.html
     written: /var/lib/www/index.html
     max_age: 1d
-    into: /var/lib
+    into: /run
+probing: {rate_hz: 0.2}
 """
+"""The restore goes to a tmpfs, since a full disk would stop it. It is over between two probes."""
 
 
 class Operator:
@@ -59,10 +61,10 @@ class Operator:
             check=False,
             **self._options,
         )
-        print(f"$ blackstart {line}\n{result.stdout}exit code {result.returncode}")
-        assert "Traceback" not in result.stdout
-        assert result.returncode in codes
-        assert expected in result.stdout
+        transcript = f"$ blackstart {line}\n{result.stdout}"
+        assert "Traceback" not in result.stdout, transcript
+        assert result.returncode in codes, transcript
+        assert expected in result.stdout, transcript
 
     def start_dask(self, stack, log, line, ready):
         command = [*self._python, "dask", *line.split(), "--host=127.0.0.1", "--no-dashboard"]

@@ -65,3 +65,22 @@ def test_recovery_wait_is_extended_when_an_in_flight_probe_request_fails():
         (series,) = probes.stop()
     assert result.missing == ()
     assert measure_recovery(series, began_at, result.confirmed_at, hold_s).upper_s is not None
+
+
+def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
+    clock = SystemClock()
+
+    async def succeed():
+        return Answer(True)
+
+    probes = ProbeRunner([Scripted("box", succeed)], clock, 2.0)
+    site = replace(site_of(World(shared_site())), clock=clock, poll_s=0.02)
+    probes.start()
+    try:
+        RecoveryWait(site, probes, 0.0, lambda _: None).run(bound_s=60.0)
+        reverted_at = clock.monotonic()
+        result = RecoveryWait(site, probes, 0.0, lambda _: None).run(0.0, reverted_at)
+    finally:
+        (series,) = probes.stop()
+    assert result.missing == ()
+    assert any(reverted_at <= sample.at <= result.confirmed_at for sample in series.samples)
