@@ -32,7 +32,7 @@ mount -t sysfs -o ro sysfs ./sys
 mount -t tmpfs -o mode=0755 machine ./sys/fs/cgroup
 mount -t cgroup2 cgroup2 ./sys/fs/cgroup
 for seen; do
-    [ -e ".$seen" ] || { mkdir -p ".$seen" && mount --bind "$seen" ".$seen"; }
+    [ ".$seen" -ef "$seen" ] || { mkdir -p ".$seen" && mount --bind "$seen" ".$seen"; }
 done
 printf '[Manager]\nDefaultTimeoutStopSec=5s\nLogTarget=null\n' >./etc/systemd/system.conf
 for target in sysinit basic timers sockets paths shutdown; do
