@@ -90,9 +90,13 @@ class RaceTest(Record):
 
     @property
     def cleared(self) -> dict[str, tuple[str, ...]]:
-        """The services that recovered from every delay of each provider."""
+        """The services that recovered from every delay of each provider, without a warning."""
         return {
-            provider: tuple(name for name in services if self.clears(name, provider))
+            provider: tuple(
+                name
+                for name in services
+                if self.clears(name, provider) and name not in self.suspected
+            )
             for provider, services in self.survived.items()
         }
 

@@ -8,6 +8,7 @@ import pytest
 from blackstart.cli import verify, verify_twin, watch
 from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.trials import merge, no_twin, result_of
+from blackstart.model.races import RaceTest
 from blackstart.twin.loss import RESEMBLES, Lack, Loss
 from blackstart.twin.races.search import Search
 from blackstart.twin.races.trial import RaceTrial
@@ -98,3 +99,8 @@ def test_possible_race_is_named_in_the_summary_and_does_not_block(home, model, m
     assert result.exit_code == 0
     assert f"may have lost a race: {APP}" in result.stdout
     assert "No data found" in result.stdout
+
+
+def test_possible_race_is_not_recorded_as_a_tested_dependency():
+    result = RaceTest(host="nas", survived={REDIS: (APP, "cron.service")}, suspected=(APP,))
+    assert result.cleared == {REDIS: ("cron.service",)}
