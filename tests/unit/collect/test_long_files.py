@@ -27,7 +27,10 @@ def printed(path, shell="sh", awk=None):
     if not tools.exists():
         tools.mkdir()
         if awk:
-            (tools / "awk").symlink_to(shutil.which(awk))
+            # A fetched BusyBox has a launcher, so a link's name would not select the applet.
+            applet = "awk" if awk == "busybox" else ""
+            (tools / "awk").write_text(f'#!/bin/sh\nexec "{shutil.which(awk)}" {applet} "$@"\n')
+            (tools / "awk").chmod(0o755)
     section = files_section([Subject(lambda _: {}, files={str(path): "bound"})])
     script = f"{build_script((), 'T')}PATH={tools}\n{section.line}"
     return subprocess.run([shell, "-c", script], capture_output=True, check=True).stdout

@@ -14,7 +14,7 @@ from tests.rights import need_namespaces
 
 from .local import LocalRunner, tool
 
-SSHD = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin")
+SSHD = shutil.which("sshd")
 CONNECTION = {"SSH_CONNECTION": "192.0.2.1 50000 192.0.2.10 22", "SUDO_USER": ""}
 
 
