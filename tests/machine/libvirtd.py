@@ -37,6 +37,8 @@ PREPARE = """\
 set -e
 mkdir -p /var/libvirt/etc /var/log /var/lib/libvirt/images
 ln -sfn /run /var/run
+# libvirt would call systemd-machined if this computer has it, but the machine cannot start it.
+mount -t tmpfs none /usr/share/dbus-1/system-services
 cat >/var/libvirt/etc/qemu.conf
 mount --bind /var/libvirt/etc /etc/libvirt
 for file in passwd group; do
