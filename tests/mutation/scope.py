@@ -27,7 +27,7 @@ AREAS = {
 
 TESTS = (
     *(f"unit/{it}/test_*.py" for it in ("safety", "invariants", "verification", "hoststate")),
-    *(f"unit/{it}/test_*.py" for it in ("hoststate/subjects", "drill", "faults", "model")),
+    *(f"unit/{it}/test_*.py" for it in ("hoststate/*", "drill", "faults", "model")),
     *(f"unit/twin/test_{it}*.py" for it in ("judge", "trial", "comparison", "lacks", "verdict")),
     *(f"unit/cli/test_{it}.py" for it in ("decision", "recover", "verify")),
     *(f"unit/upgrades/test_{it}.py" for it in ("system_state", "verify_upgrade")),

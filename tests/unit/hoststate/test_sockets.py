@@ -69,3 +69,8 @@ def test_socket_that_becomes_root_only_after_an_upgrade_is_a_warning_not_a_regre
     changes = compare(open_to("everyone", packages=old), open_to(packages=new))
     assert changes.lost == ()
     assert changes.warnings[0].text.endswith("now only to root")
+
+
+@pytest.mark.parametrize("clients", [(), ("group docker",)])
+def test_restricted_socket_with_unchanged_permissions_is_not_a_regression(clients):
+    assert compare(open_to(*clients), open_to(*clients)).lost == ()

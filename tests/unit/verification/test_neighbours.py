@@ -1,9 +1,12 @@
 """The other hosts of a site are compared when one reboots."""
 
 import json
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from blackstart.hoststate.model import Unit
+from blackstart.verification.losses import local_time
 from blackstart.verification.previous_boot import PreviousBoot
 from tests.unit.verification.home import PHOTOS
 
@@ -108,3 +111,44 @@ def test_verify_after_reboot_fails_when_a_service_is_down_on_another_host_that_a
     home.reboot()
     app.reboot()
     assert [after(home)[0], after(home)[0]] == [1, 1]
+
+
+def test_loss_from_an_earlier_reboot_of_another_host_does_not_fail_this_reboot(home, app):
+    home.run("verify")
+    app.broken.add(PHOTOS)
+    app.reboot()
+    assert home.run("verify").exit_code == 1
+    home.run("verify --before reboot:nas")
+    home.reboot()
+    assert after(home)[0] == 0
+
+
+def test_loss_on_another_host_is_reported_with_the_time_at_which_the_service_ended(home, app):
+    def state_with_failed_service():
+        failed = Unit(active="failed", sub="failed", file="enabled", ended_s=600)
+        healthy.units.value.units[PHOTOS] = failed
+        return healthy
+
+    home.run("verify --before reboot:nas")
+    healthy, app.state = app.state(), state_with_failed_service
+    home.reboot()
+    began = datetime.now(UTC)
+    _, text = after(home)
+    times = (moment - timedelta(seconds=600) for moment in (began, datetime.now(UTC)))
+    assert any(f"lost at {local_time(moment)}" in text for moment in times)
+
+
+def test_deliberate_stops_on_another_host_are_searched_from_the_time_of_its_baseline(
+    home, app, monkeypatch
+):
+    def read_previous_boot(_runner, host, before, _problems, since):
+        offsets[host] = since - before.taken_at
+        return PreviousBoot()
+
+    offsets = {}
+    home.run("verify --before reboot:nas")
+    app.running.remove(PHOTOS)
+    home.reboot()
+    monkeypatch.setattr("blackstart.verification.reboots.read_previous_boot", read_previous_boot)
+    after(home)
+    assert offsets["app"] == 0

@@ -7,6 +7,7 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
+from blackstart.model.cause import Cause
 from blackstart.model.finding import CAME_BACK, Severity
 from blackstart.model.inventory import NotApplicable
 from blackstart.model.verdict import Verdict
@@ -296,3 +297,27 @@ def test_explain_suggests_exempting_the_check_only_if_the_finding_cannot_be_allo
     stored = {"verdict": "fail", "check": "twin_runs_units", "target": "nas", "claim": ""}
     stored |= {"evidence": [], "path": path, "breaks": "boot", "severity": "critical"}
     assert ("accept:" in dict(explain_finding(stored, "today"))) is is_offered
+
+
+@pytest.mark.parametrize(
+    ("options", "booted", "timed_out", "is_repeated"),
+    [
+        ({}, True, True, True),
+        ({}, False, True, False),
+        ({}, True, False, False),
+        (REBOOTED, True, True, False),
+    ],
+)
+def test_checks_are_repeated_only_if_they_timed_out_while_a_twin_was_running(
+    home, options, booted, timed_out, is_repeated
+):
+    def boot_twins(_inventory, _act, _local, _command, run_checks):
+        run_checks()
+        home.more = [finding("slow")]
+        return Twins(booted=booted)
+
+    cause = Cause("nas", "no answer", timed_out=timed_out)
+    home.more = [finding("slow", Verdict.UNPROVEN, "no answer", because=cause)]
+    findings = verify(home, boot_twins=boot_twins, **options).result.findings
+    (slow,) = (item for item in findings if item.check == "slow")
+    assert (slow.verdict is Verdict.PASS) is is_repeated

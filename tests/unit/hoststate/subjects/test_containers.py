@@ -19,6 +19,8 @@ from tests.unit.hoststate.subjects.cases import (
     pending,
     table,
     uncompared,
+    unit,
+    units,
     warning,
 )
 
@@ -224,3 +226,12 @@ def test_missing_kubernetes_pod_or_stopped_guest_is_a_regression(row):
 
 def test_comparison_counts_exclude_exited_containers_and_unready_kubernetes_workloads():
     assert counted(**web("exited"), **pods(a=(0, 1), b=(1, 1))) == {"workload": 1}
+
+
+@pytest.mark.parametrize("has_others", [False, True])
+def test_missing_container_suggests_a_lost_docker_root_only_if_all_others_are_gone_too(has_others):
+    docker = units({"docker.service": unit()})
+    others = {"db": container(name="db")} if has_others else {}
+    before = state(**docker, containers=others | {"web": container(restart="always")})
+    (loss,) = compare(before, state(**docker, containers=others)).lost
+    assert loss.fix.startswith("docker ps" if has_others else "docker info")

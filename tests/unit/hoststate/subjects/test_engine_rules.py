@@ -5,6 +5,7 @@ import pytest
 from blackstart.hoststate.agent.containers import _describe
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Container, EngineContainer, Listener, Ports
+from blackstart.hoststate.subjects.firewall_engines import is_docker_rule
 from blackstart.hoststate.subjects.firewall_rules import parse_firewall
 from tests.unit.hoststate.fake_host import BRIDGE, Program
 from tests.unit.hoststate.states import rules, state
@@ -52,6 +53,27 @@ def test_docker_firewall_rule_is_recognised_on_a_host_without_python():
     containers = {"wiki": Container(name="wiki", image="wiki", image_id="1", status="running")}
     before = state(containers=containers, **rules(LOOPBACK, table="raw"))
     assert lost_parts(before, state(containers={}, **rules(table="raw"))) == ["containers"]
+
+
+@pytest.mark.parametrize(
+    ("match", "has_containers", "is_dockers"),
+    [
+        ("-d fd00::5/128 ! -i apps0", True, True),
+        ("-d fd00::5/128 ! -i apps0", False, False),
+        ("-d fd00::5/128 ! -i eth0", True, False),
+        ("-d ::1/128 ! -i lo -p tcp -m tcp --dport 22", True, False),
+    ],
+    ids=["Docker's bridge", "no containers", "another NIC", "unpublished loopback port"],
+)
+def test_ipv6_drop_rule_is_attributed_to_docker_only_if_it_can_protect_a_container(
+    match, has_containers, is_dockers
+):
+    bridge = ("iptables:", "*filter", "-A FORWARD -o apps0 -j DOCKER")
+    firewall = parse_firewall((*bridge, "ip6tables:", "*raw", f"-A PREROUTING {match} -j DROP"))
+    running = {"wiki": Container(name="wiki", image="wiki", image_id="1", status="running")}
+    host = state(firewall=firewall, engines=wiki(), containers=running if has_containers else {})
+    (chain,) = (name for name in firewall.chains if name.endswith("raw PREROUTING"))
+    assert is_docker_rule(host, chain, f"{match} -j DROP") is is_dockers
 
 
 def test_masquerade_rule_of_a_docker_bridge_is_not_expected_once_its_network_is_removed():

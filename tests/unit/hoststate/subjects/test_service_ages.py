@@ -59,6 +59,11 @@ def test_restarted_service_is_healthy_only_once_its_uptime_exceeds_its_time_betw
     assert ("loop" if changes.lost else "pending" if changes.pending else "healthy") == result
 
 
+def test_restart_loop_without_a_reboot_is_detected_from_the_time_between_the_two_reads():
+    (loss,) = compare(STABLE, host("1", 91_000, restarts=9, age_s=100)).lost
+    assert loss.looping
+
+
 def test_service_restarting_at_its_pre_reboot_rate_is_treated_as_healthy():
     before = host("1", 90_000, restarts=900, age_s=50)
     changes = compare(before, host("2", 950, restarts=9, age_s=50))

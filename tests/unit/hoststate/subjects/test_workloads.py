@@ -10,6 +10,7 @@ def test_daemonset_with_fewer_desired_pods_is_reported_as_having_lost_a_node():
     before, after = (state(workloads={"a/daemonset/b": (pods, pods)}) for pods in (3, 2))
     (problem,) = compare(before, after).lost
     assert problem.fix == "kubectl get nodes"
+    assert problem.external
 
 
 def test_lxc_container_started_in_the_foreground_is_listed_as_a_guest():
