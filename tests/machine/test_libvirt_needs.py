@@ -45,7 +45,12 @@ secret() {{
 }}
 secret {uuid(901)} no; secret {uuid(902)} no; secret {uuid(903)} yes
 for id in {uuid(901)} {uuid(903)}; do virsh secret-set-value $id eA==; done
-qemu-img create -q -f luks --object secret,id=s,data=x -o key-secret=s,iter-time=10 luks 1M
+# qemu-img times its key derivation, and fails if that ends within one tick of the CPU clock.
+for attempt in $(seq 20); do
+    qemu-img create -q -f luks --object secret,id=s,data=x \\
+        -o key-secret=s,iter-time=10,hash-alg=sha512 luks 1M && break
+    [ $attempt -lt 20 ]
+done
 echo "<network><name>lan</name><forward mode='bridge'/><bridge name='br9'/></network>" |
     virsh net-define /dev/stdin
 virsh net-start lan"""
