@@ -161,8 +161,9 @@ def serialise_page(root: Element) -> str:
 
 def printable(text: str | None) -> str | None:
     """Replace control characters, such as a terminal's colour codes."""
+    if not text or text.replace("\n", "").isprintable():
+        return text or None
     kept = (
-        sign if sign.isprintable() or sign == "\n" else "\N{REPLACEMENT CHARACTER}"
-        for sign in text or ""
+        sign if sign.isprintable() or sign == "\n" else "\N{REPLACEMENT CHARACTER}" for sign in text
     )
-    return "".join(kept) or None
+    return "".join(kept)
