@@ -7,8 +7,12 @@ from dataclasses import replace
 import pytest
 
 from blackstart.invariants.base import Evidence
-from blackstart.invariants.never_down import never_all_down
-from blackstart.model.samples import Series
+from blackstart.invariants.never_down import (
+    _longest_common_outage_s,
+    _possible_outages,
+    never_all_down,
+)
+from blackstart.model.samples import Sample, Series
 from blackstart.model.verdict import Judgement, Verdict
 
 from .site import BEGAN, ENDED, good, series, site
@@ -126,3 +130,14 @@ def test_redundant_group_uptime_is_unproven_when_a_probe_crashed() -> None:
 def test_redundant_group_uptime_is_not_checked_when_the_whole_site_is_powered_off() -> None:
     both = [series(name, (BEGAN, ENDED)) for name in MEMBERS]
     assert never_all_down().judge(replace(evidence(*both), fault="cold-start")) == ()
+
+
+def test_short_interval_inside_a_later_outage_does_not_shorten_that_outage() -> None:
+    assert _longest_common_outage_s([[(0, 1), (10, 40), (12, 13)], [(0, 50)]]) == 30
+
+
+def test_only_the_first_of_two_outages_is_extended_to_the_start_of_the_drill() -> None:
+    results = [False, True, True, False, True]
+    samples = tuple(Sample(at=at, ok=ok, latency_s=0) for at, ok in enumerate(results, start=1))
+    probe = Series(probe="box", kind="tcp", subject="guest/box", period_s=1.0, samples=samples)
+    assert _possible_outages(probe, samples, 0.5, 5.0) == [(0.5, 2), (3, 5)]

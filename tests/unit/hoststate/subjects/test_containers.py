@@ -44,6 +44,12 @@ def test_docker_output_is_parsed_into_container_state():
     assert parse(CONTAINERS, "100", line(), "") == {"web": expected}
 
 
+@pytest.mark.parametrize(("status", "ended_s"), [("exited", 70), ("running", None)])
+def test_docker_finish_time_is_used_only_for_a_container_that_has_exited(status, ended_s):
+    row = json.dumps([*json.loads(line(status=status)), {"finished": "1970-01-01T00:00:30Z"}])
+    assert parse(CONTAINERS, "100", row)["web"].ended_s == ended_s
+
+
 @pytest.mark.parametrize(
     ("lines", "expected"),
     [

@@ -24,12 +24,13 @@ def raw(engines, *lines):
     return state(engines=engines, **rules(*lines, table="raw"))
 
 
-def podman(engines, forwarding, *lines):
+def podman(engines, forwarding, *lines, **parts):
     return state(
         engines=engines,
         podman=dict.fromkeys(engines, ""),
         sysctls={"net/ipv4/ip_forward": forwarding},
         **rules(*lines, table="nat"),
+        **parts,
     )
 
 
@@ -90,6 +91,11 @@ def test_masquerade_rule_of_a_docker_bridge_is_not_expected_once_its_network_is_
 )
 def test_podman_nat_and_forwarding_are_expected_only_for_rootful_containers(engines, parts):
     assert lost_parts(podman(engines, "1", NETAVARK), podman(engines, "0")) == parts
+
+
+def test_disabled_ip_forwarding_on_a_wireguard_host_is_reported_even_without_podman_containers():
+    vpn = {"wireguard": {"peer": "wg0"}}
+    assert lost_parts(podman({}, "1", NETAVARK, **vpn), podman({}, "0", **vpn)) == ["sysctls"]
 
 
 def test_disabled_ip_forwarding_on_a_router_is_reported_even_without_podman_containers():
