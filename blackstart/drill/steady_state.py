@@ -71,12 +71,12 @@ class RecoveryWait:
         deadline = clock.monotonic() + bound_s
         while True:
             self._refresh_lost_guests()
-            is_current = self._has_probed_all_since(reverted_at)
+            has_fresh_samples = self._has_probed_all_since(reverted_at)
             now, missing = clock.monotonic(), self._unrecovered_subjects()
             if not any(map(self._may_still_return, missing)):
                 missing = self._add_pending_failures(missing)
             waiting = [name for name in missing if self._may_still_return(name)]
-            if not waiting and is_current:
+            if not waiting and has_fresh_samples:
                 return Recovery(missing, self._lost, now)
             if not waiting:
                 clock.sleep(self.site.poll_s)

@@ -89,7 +89,7 @@ class RaceTest(Record):
     is_of_change: bool = False
 
     @property
-    def cleared(self) -> dict[str, tuple[str, ...]]:
+    def survived_without_warning(self) -> dict[str, tuple[str, ...]]:
         """The services that recovered from every delay of each provider, without a warning."""
         return {
             provider: tuple(

@@ -86,7 +86,7 @@ def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills:
     findings = apply_runs(findings, [replace(run, said=results)])
     boots = {(boot.host, boot.boot_id): boot for boot in (*book.boots, *evidence.boots.values())}
     survived = {
-        host: SurvivedDelays(at=evidence.at, services=test.cleared)
+        host: SurvivedDelays(at=evidence.at, services=test.survived_without_warning)
         for host, test in evidence.races.items()
         if (RACES, host) in results and (test.survived or test.confirmed)
     }

@@ -32,9 +32,10 @@ restores:
     written: /var/lib/www/index.html
     max_age: 1d
     into: /run
-probing: {rate_hz: 0.2}
 """
-"""The restore goes to a tmpfs, since a full disk would stop it. It is over between two probes."""
+"""Restores into a tmpfs, because blackstart refuses to restore onto a nearly full disk."""
+SLOW_PROBES = "probing: {rate_hz: 0.2}\n"
+"""Makes the interval between probes longer than the faults, which must not make them unproven."""
 
 
 class Operator:
@@ -83,7 +84,7 @@ def test_every_command_runs_against_a_real_host(host, tmp_path):  # noqa: F811
     operator = Operator(host.own_network, tmp_path)
     run, keys, site = operator.run, tmp_path / "disk/var/lib/keys", tmp_path / "site.yaml"
     consent = "may_break: {restore: {until: 2099-12-31}, "
-    site.write_text(site.read_text().replace("may_break: {", consent) + RESTORE)
+    site.write_text(site.read_text().replace("may_break: {", consent) + RESTORE + SLOW_PROBES)
     shell(host, "echo hello >/var/lib/www/index.html; tar -cf /var/lib/backup.tar /var/lib/www")
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios/test_website.py").write_text(SCENARIO)

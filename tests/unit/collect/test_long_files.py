@@ -11,6 +11,8 @@ from blackstart.collect.host.files import MOST_ROWS, SHELL_ROWS, files_section
 from blackstart.collect.host.subject import IncompleteFile, Subject, read_files
 from blackstart.drivers.sections import build_script
 
+from .local import tool
+
 KEPT = (
     *(b"listen 80;", b"\t Listen\t443\r", b"bind", b"bind_address=::1", b"  interface: 0.0.0.0"),
     *(b'server.bind = "\xff\xfe"', b"listener 1883 \\", b"bind-interfaces", b"ListenStream=%s\\n"),
@@ -29,8 +31,7 @@ def printed(path, shell="sh", awk=None):
         if awk:
             # A fetched BusyBox has a launcher, so a link's name would not select the applet.
             applet = "awk" if awk == "busybox" else ""
-            (tools / "awk").write_text(f'#!/bin/sh\nexec "{shutil.which(awk)}" {applet} "$@"\n')
-            (tools / "awk").chmod(0o755)
+            tool(tools, "awk", f'exec "{shutil.which(awk)}" {applet} "$@"')
     section = files_section([Subject(lambda _: {}, files={str(path): "bound"})])
     script = f"{build_script((), 'T')}PATH={tools}\n{section.line}"
     return subprocess.run([shell, "-c", script], capture_output=True, check=True).stdout

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 
 import pytest
@@ -11,10 +10,10 @@ from blackstart.collect.host import ssh_login
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import ShellFile, run, shell_section
 from tests.rights import need_namespaces
+from tests.unit.drivers.sshd import SSHD
 
 from .local import LocalRunner, tool
 
-SSHD = shutil.which("sshd")
 CONNECTION = {"SSH_CONNECTION": "192.0.2.1 50000 192.0.2.10 22", "SUDO_USER": ""}
 
 

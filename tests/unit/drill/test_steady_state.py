@@ -9,7 +9,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from blackstart.drill.steady_state import RecoveryWait
-from blackstart.drivers.time import SystemClock
+from blackstart.drivers.time import SystemClock, wait_for
+from blackstart.errors import ProbeBroken
 from blackstart.invariants.recovering import measure_recovery
 from blackstart.probes.base import Answer
 from blackstart.probes.runner import ProbeRunner
@@ -84,3 +85,18 @@ def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
         (series,) = probes.stop()
     assert result.missing == ()
     assert any(reverted_at <= sample.at <= result.confirmed_at for sample in series.samples)
+
+
+def test_broken_probe_is_not_awaited_after_the_revert():
+    clock = SystemClock()
+
+    async def fail_to_send():
+        raise ProbeBroken("no socket")
+
+    probes = ProbeRunner([Scripted("box", fail_to_send)], clock, 50.0)
+    probes.start()
+    try:
+        wait_for(clock, lambda: probes.local_errors() or None, bound_s=60.0)
+        assert probes.has_probed_all_since(clock.monotonic())
+    finally:
+        probes.stop()

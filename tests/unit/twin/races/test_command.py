@@ -103,4 +103,4 @@ def test_possible_race_is_named_in_the_summary_and_does_not_block(home, model, m
 
 def test_possible_race_is_not_recorded_as_a_tested_dependency():
     result = RaceTest(host="nas", survived={REDIS: (APP, "cron.service")}, suspected=(APP,))
-    assert result.cleared == {REDIS: ("cron.service",)}
+    assert result.survived_without_warning == {REDIS: ("cron.service",)}
