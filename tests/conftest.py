@@ -18,7 +18,7 @@ from execnet import XSpec
 
 from blackstart.runtime import redaction
 from blackstart.runtime.invocation import repeating_options
-from tests import fast_disk, fast_metadata, preloaded, programs, reach, suites, untimed  # noqa: F401
+from tests import fast_disk, fast_metadata, hypothesis_settings, preloaded, programs, reach, suites  # noqa: F401
 from tests.skips import Skips
 
 programs.to_path()
@@ -135,7 +135,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def pytest_collection_finish() -> None:
     """From here on there is garbage, none of it among what was collected."""
     gc.freeze()
-    gc.set_threshold(20_000, 10, 10)  # most has died by then, and costs nothing
+    gc.set_threshold(100_000, 10, 10)  # most has died by then, and costs nothing
     gc.enable()
 
 
@@ -147,6 +147,8 @@ def _each_file(request: pytest.FixtureRequest) -> Iterator[None]:
     secrets = set(redaction._known)
     # A command that is invoked without its group, and fails to parse, leaves its options behind.
     with pytest.MonkeyPatch.context() as patched, repeating_options():
+        # Probes would unfreeze all collected tests, and each garbage collection would scan them.
+        patched.setattr(gc, "unfreeze", lambda: None)
         # Each host of a .look file is a tree of files that lives for milliseconds.
         if fast_disk.MEMORY and request.path.parent.name in {"looks", "sites"}:
             request.getfixturevalue("tmp_path_factory").getbasetemp()  # stays where it is
@@ -156,7 +158,6 @@ def _each_file(request: pytest.FixtureRequest) -> Iterator[None]:
     shutil.rmtree(f"{request.config.stash[STATE]}/machine", ignore_errors=True)
     # What one file of tests takes for a secret is ordinary text in the next.
     redaction._known.intersection_update(secrets)
-    # Probes unfreeze all that was collected, which each later search for garbage would walk.
     gc.collect()
     gc.freeze()
 

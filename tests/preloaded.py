@@ -64,7 +64,7 @@ IMPORTED = (
     *("allure_pytest.plugin", "anyio.pytest_plugin", "testinfra.plugin"),
     *("pytest_timeout", "xdist.plugin", "xdist.looponfail"),
     *("platformdirs", "tomllib"),  # pytest imports these while it starts
-    *(*PRODUCT, "tests.untimed", "tests.fast_disk", "tests.simulation.site"),
+    *(*PRODUCT, "tests.hypothesis_settings", "tests.fast_disk", "tests.simulation.site"),
 )
 SHARED = "BLACKSTART_TESTS_PYTHON"
 """Where the workers of one run find the stand-in that they share."""
@@ -208,7 +208,7 @@ def _ready_to_fork() -> None:
         with suppress(Exception):  # it fails again in the fork that needs it
             model.model_rebuild()
     gc.freeze()  # a fork copies each page that the collector marks
-    gc.set_threshold(20_000, 10, 10)  # most has died by then, and costs nothing
+    gc.set_threshold(100_000, 10, 10)  # most has died by then, and costs nothing
     gc.enable()
 
 

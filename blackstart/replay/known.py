@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from blackstart.invariants import everything_well, maas_answers, nobody_killed, others_resolve
@@ -61,9 +62,17 @@ def _test_functions(directory: Path) -> Iterator[tuple[str, str]]:
     running it.
     """
     for path in sorted(directory.glob("test_*.py")):
-        for node in ast.parse(path.read_text("utf-8")).body:
-            if isinstance(node, ast.FunctionDef) and node.name.startswith("test_"):
-                yield path.name, node.name.removeprefix("test_")
+        for name in _parse_test_names(path.read_text("utf-8")):
+            yield path.name, name
+
+
+@cache  # The same files are read for each rack.
+def _parse_test_names(source: str) -> tuple[str, ...]:
+    return tuple(
+        node.name.removeprefix("test_")
+        for node in ast.parse(source).body
+        if isinstance(node, ast.FunctionDef) and node.name.startswith("test_")
+    )
 
 
 def _target_names(inventory: Inventory) -> Iterator[str]:

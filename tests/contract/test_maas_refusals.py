@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest import TestCase
 
 import pytest
 
@@ -246,14 +247,13 @@ class TestVersions:
         assert text in str(facts.version.error)
 
 
-def test_the_key_shows_nowhere(
-    server: Server, authority: Authority, replay: Replay, caplog: pytest.LogCaptureFixture
+def test_api_key_is_absent_from_facts_logs_and_request_paths(
+    server: Server, authority: Authority, replay: Replay
 ) -> None:
-    for logger in ("", "urllib3", "requests"):
-        caplog.set_level(logging.DEBUG, logger)
     wrong = Key(CONSUMER, TOKEN, "s2ddddddddddddddddd")
-    said = [repr(observe(server, authority)), repr(observe(server, authority, wrong)), repr(KEY)]
-    said += [caplog.text, *(request.path for request in server.asked)]
+    with TestCase().assertLogs(level=logging.DEBUG) as logs:
+        said = [repr(observe(server, authority)), repr(observe(server, authority, wrong))]
+    said += [repr(KEY), *logs.output, *(request.path for request in server.asked)]
     for private in (TOKEN, SECRET, wrong.secret):
         assert [text for text in said if private in text] == []
     # And it was really sent: in the header, where it belongs.

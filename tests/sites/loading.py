@@ -141,7 +141,7 @@ class Runner:
         if found is None:
             return CommandResult(0, "", "")
         out = errors = ""
-        for name in re.findall(r"^begin (\w+)$", stdin or "", re.MULTILINE):
+        for name in re.findall(r"\nbegin (\w+)\n", stdin or ""):
             answer = self.hosts[host].get(name, Answer(error="the site has no answer for it"))
             begin, end = f"{found[1]} begin {name}\n", f"\n{found[1]} end {name} "
             status = 0 if answer.error is None else 1

@@ -238,7 +238,7 @@ def test_a_login_of_another_kind_is_refused_with_a_way_out(
     ("spoil", "words"),
     [
         (lambda text: "", "is not a kubeconfig"),
-        (lambda text: "[" * 5000, "is not a kubeconfig"),
+        (lambda text: "[\n" * 5000, "is not a kubeconfig"),
         (lambda text: text.replace("contexts:", "contexts: ["), "is not a kubeconfig"),
         (lambda text: text.replace("certificate-authority-data: ", "x: "), "no certificate-auth"),
         (lambda text: text.replace("authority-data: ", "authority-data: ä"), "is not base64"),

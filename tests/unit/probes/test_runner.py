@@ -6,6 +6,7 @@ import asyncio
 import gc
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from gc import unfreeze
 from itertools import count, pairwise
 
 import pytest
@@ -338,7 +339,8 @@ def test_duplicate_probe_names_raise_a_usage_error() -> None:
         ProbeRunner([Scripted("a", good), Scripted("a", good)], CLOCK, 1.0)
 
 
-def test_runner_freezes_existing_objects_for_the_garbage_collector_until_stopped() -> None:
+def test_runner_freezes_existing_objects_for_the_garbage_collector_until_stopped(monkeypatch):
+    monkeypatch.setattr(gc, "unfreeze", unfreeze)  # tests/conftest.py disables it
     before, made = gc.get_freeze_count(), [[] for _ in range(2000)]
     runner = ProbeRunner([Scripted("quick", good)], CLOCK, 20.0)
     runner.start()
