@@ -174,6 +174,20 @@ def test_summary_of_a_passed_comparison_says_what_was_not_compared(result, optio
 
 
 @pytest.mark.parametrize(
+    ("after", "came_back"),
+    [
+        (BROKEN, {"unit": 0, "port": 0}),
+        (state(**units({"a.service": unit()}), ports=Ports(listeners={})), {"unit": 1, "port": 0}),
+        (state(**units({"a.service": unit()}, "starting"), ports=PORTS), {"unit": 1, "port": 2}),
+        (state(**units({"a.service": unit("failed"), "b.service": unit("failed")})), {"unit": 0}),
+    ],
+    ids=["unit failed", "ports closed", "still booting", "new unit failed too"],
+)
+def test_summary_counts_the_units_and_ports_without_a_problem_as_recovered(after, came_back):
+    assert assessed(WELL, after).coverage.came_back == came_back
+
+
+@pytest.mark.parametrize(
     ("before", "after", "rebooted"),
     [
         (boot("a") | units(), boot("a") | units(), False),
@@ -250,3 +264,27 @@ def test_journalctl_command_for_a_user_unit_filters_on_the_systemd_user_unit_fie
     before = state(**units({"user@1000.service": unit()}))
     command = Comparison(before, before).log_command("wiki.service")
     assert command == "journalctl -n 50 _SYSTEMD_USER_UNIT=wiki.service"
+
+
+@pytest.mark.parametrize(
+    ("key", "name", "fix"),
+    [
+        ("units/a.service", "a.service", "journalctl -b -n 50 -u a.service"),
+        ("containers/web", "container web", "docker logs --tail 50 web"),
+        ("guests/101", "101", ""),
+    ],
+)
+def test_restart_loop_seen_across_reads_is_a_regression_with_the_matching_log_command(
+    key, name, fix
+):
+    (loss,) = compare(WELL, WELL.with_restarting((key,))).lost
+    assert (loss.key, loss.text, loss.fix) == (key, f"{name} restarts in a loop", fix)
+
+
+@pytest.mark.parametrize("active", ["activating", "failed"])
+def test_unit_in_a_restart_loop_is_reported_once_and_other_units_stay_pending(active):
+    before = state(**units({"a.service": unit(), "b.service": unit()}))
+    after = state(**units({"a.service": unit(active), "b.service": unit("activating")}))
+    changes = compare(before, after.with_restarting(("units/a.service",)))
+    assert [loss.subject for loss in changes.lost] == ["a.service"]
+    assert [starting.subject for starting in changes.pending] == ["b.service"]

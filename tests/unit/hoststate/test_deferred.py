@@ -10,6 +10,7 @@ from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.model import DeferredJob, Mount, Unit, Units
 from blackstart.hoststate.subjects.units import _Clock, _parse_unit
 from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import case, lost, table, warning
 
 AWAKE = Disks({}, [])
 
@@ -216,3 +217,56 @@ def test_missing_cron_job_script_is_only_a_warning_in_a_backup_older_than_the_ba
     changes = compare(before, after, Rules(older=True))
     assert changes.lost == ()
     assert changes.warnings[0].text.startswith("a job in /etc/crontab needs /opt/gone")
+
+
+def recorded(*names, **fields):
+    return {"jobs": dict.fromkeys(names, DeferredJob(**{"obstacles": {}} | fields))}
+
+
+TIMER, CRON = "backup.timer", "/etc/cron.d/backup"
+NO_USER, NO_SCRIPT = {"obstacles": {"no user": "useradd a"}}, {"missing": ("/opt/a",)}
+TWO_OBSTACLES = {"obstacles": {"no user": "useradd a", "wrong mode": "chmod"}}
+
+
+@table(
+    case("timer's script", recorded(TIMER), recorded(TIMER, **NO_SCRIPT), lost(owner=TIMER)),
+    case("cron job's script", recorded(CRON), recorded(CRON, **NO_SCRIPT), lost(owner="")),
+    case(
+        "timer's user", recorded(TIMER), recorded(TIMER, **NO_USER), lost(owner=TIMER, final=True)
+    ),
+    case("two reasons", recorded(CRON), recorded(CRON, **TWO_OBSTACLES), lost("no user", owner="")),
+    case(
+        "second reason",
+        recorded(CRON, **NO_USER),
+        recorded(CRON, **TWO_OBSTACLES),
+        warning("wrong mode"),
+    ),
+    case(
+        "script of a broken job",
+        recorded(CRON, **NO_USER),
+        recorded(CRON, **NO_USER, **NO_SCRIPT),
+        warning(),
+    ),
+    case("new job", recorded(), recorded(CRON, **NO_USER), warning("no user")),
+    case("backup", recorded(CRON), recorded(CRON, **NO_USER), warning("no user"), older=True),
+    case(
+        "new job beside one in the old format",
+        recorded(CRON, obstacles=None),
+        recorded(CRON, TIMER, **NO_USER),
+        warning(subject=TIMER),
+    ),
+    case(
+        "script that the old format recorded",
+        recorded(CRON, obstacles=None, present=("/opt/a",)),
+        recorded(CRON, **NO_SCRIPT),
+        lost(),
+    ),
+    case(
+        "script that the old format did not record",
+        recorded(CRON, obstacles=None),
+        recorded(CRON, **NO_SCRIPT),
+        warning(),
+    ),
+)
+def test_job_that_cannot_start_is_a_regression_only_if_it_is_known_to_have_worked(row):
+    row.check()

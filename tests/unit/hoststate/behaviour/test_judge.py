@@ -277,3 +277,31 @@ def test_missing_connection_is_a_regression_only_if_both_baseline_reads_saw_the_
     first, second = (host({APP: service(**connected(id=number))}) for number in (1, inode))
     before = with_history(second, first, is_second_read=True)
     assert outcome(assess("nas", before, host({APP: service()}, "second"))) == expected
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({}, "loss"),
+        ({"file": "generated"}, "loss"),
+        ({"file": "static"}, "quiet"),
+        ({"active": "activating"}, "quiet"),
+    ],
+)
+@pytest.mark.parametrize("manager", ["system", "user"])
+def test_lost_connection_is_a_regression_for_an_enabled_service_but_not_for_a_job(
+    manager, fields, expected
+):
+    parts = units({APP: unit(**fields)})
+    if manager == "user":
+        parts = units() | {"user_units": {"backup": units()["units"], "media": parts["units"]}}
+    assert outcome(judge(MQTT, {}, parts=parts)) == expected
+
+
+@pytest.mark.parametrize(
+    ("owner", "came_back"),
+    [(APP, {"unit": 0, "container": 1}), ("container app", {"unit": 1, "container": 0})],
+)
+def test_service_that_lost_a_connection_is_not_counted_as_recovered(owner, came_back):
+    parts = units({APP: unit()}) | {"podman": {"app": ""}}
+    assert judge(MQTT, {}, owner=owner, parts=parts).coverage.came_back == came_back

@@ -198,3 +198,12 @@ def test_suggested_fix_for_a_problem_in_a_guest_is_a_command_for_the_hypervisor(
     guest, fix, expected
 ):
     assert run_inside(guest, fix) == expected
+
+
+def test_summary_lists_guests_first_and_subtracts_a_guest_with_several_regressions_once():
+    before, after = (
+        node(container(), vm(), inside=inside, parts=nginx("active"))
+        for inside in (SERVING, BROKEN)
+    )
+    came_back = assess("pve", before, after).coverage.came_back
+    assert [*came_back.items()] == [("guest", 1), ("unit", 1), ("port", 0)]

@@ -9,7 +9,14 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from blackstart.hoststate.model import Answer, Certificate, Exchange, Interface, Question
-from blackstart.hoststate.subjects.answers import FROM_OUTSIDE, describe_answer, parse_answer
+from blackstart.hoststate.subjects.answers import (
+    BAD_GATEWAY,
+    FROM_OUTSIDE,
+    MISSING_CONTENT,
+    SERVER_ERROR,
+    describe_answer,
+    parse_answer,
+)
 from tests.unit.hoststate.subjects.cases import case, engines, lost, table, uncompared, warning
 
 NONE = {"answers": {}}
@@ -93,6 +100,13 @@ OTHER_PAGE = warning("with another page", subject="q#page")
         page(size=1024, shows_error=True),
         warning(subject="q#error"),
     ),
+    case(
+        "error text in under half of the page",
+        page(size=4001),
+        page(size=2000, shows_error=True),
+        lost("in place of its content"),
+    ),
+    case("error text in a short page", page(size=1023), page(size=1023, shows_error=True), lost()),
     case("error text before", page(size=99, shows_error=True), page(size=1, shows_error=True)),
     case("title", page(digest="a"), page(digest="b"), OTHER_PAGE),
     case("much smaller", page(size=1024), page(size=255), warning("1024 bytes, and now with 255")),
@@ -235,6 +249,27 @@ BAD_CERTIFICATE = lost(subject="q#certificate")
     case("unreadable before", page(), tls("a.lan")),
 )
 def test_certificate_that_clients_would_now_reject_is_a_regression(row):
+    row.check()
+
+
+@table(
+    case("502", page(), page(502), lost(kind=BAD_GATEWAY)),
+    case("500", page(), page(500), lost(kind=SERVER_ERROR)),
+    case("503", page(), page(503), lost(kind=SERVER_ERROR)),
+    case("SERVFAIL", dns("NOERROR"), dns("SERVFAIL"), lost(kind=SERVER_ERROR)),
+    case("timeout", page(), reply(error="timed out"), lost(kind=SERVER_ERROR)),
+    case("error page", page(), page(page="an error page"), lost(kind=SERVER_ERROR)),
+    case("error text", page(), page(shows_error=True), lost(kind=SERVER_ERROR)),
+    case("403", page(), page(403), lost(kind=MISSING_CONTENT)),
+    case("404", page(), page(404), lost(kind=MISSING_CONTENT)),
+    case("placeholder", page(), page(page="a default page"), lost(kind=MISSING_CONTENT)),
+    case("set-up", page(), redirect("/install.php"), lost(kind=MISSING_CONTENT)),
+    case("status field", page(values={"a": "1"}), page(), lost(kind=MISSING_CONTENT)),
+    case("499", page(), page(499), lost(kind="")),
+    case("connection reset", page(), reply(error="reset"), lost(kind="")),
+    case("certificate", tls(), tls(valid=False), lost(kind="")),
+)
+def test_failed_response_is_classified_as_bad_gateway_server_error_or_missing_content(row):
     row.check()
 
 

@@ -50,6 +50,11 @@ def test_missing_user_firewall_rule_is_a_regression_even_if_it_resembles_a_docke
     assert lost_parts(raw(wiki(), LOOPBACK.replace("3000", "3001")), raw({})) == ["firewall"]
 
 
+def test_new_user_rule_in_the_raw_table_is_a_warning_even_if_it_resembles_a_docker_rule():
+    (warning,) = compare(raw(wiki()), raw(wiki(), LOOPBACK.replace("3000", "3001"))).warnings
+    assert "--dport 3001" in warning.after
+
+
 def test_docker_firewall_rule_is_recognised_on_a_host_without_python():
     containers = {"wiki": Container(name="wiki", image="wiki", image_id="1", status="running")}
     before = state(containers=containers, **rules(LOOPBACK, table="raw"))

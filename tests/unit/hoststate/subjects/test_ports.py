@@ -128,7 +128,12 @@ TIMER = units({"a.timer": unit(triggers=("a.service",))})
         NONE,
         lost("80/tcp no longer listens", fix="ss -lntup"),
     ),
-    case("started by hand", port(unit=SESSION), NONE, lost("in a login session", final=True)),
+    case(
+        "started by hand",
+        port(unit=SESSION),
+        NONE,
+        lost("in a login session", final=True, fix_is_preventive=True),
+    ),
     case("started by hand again", port(unit=SESSION), port(unit=SESSION)),
     case("container", PROXY | published(80), NONE, lost(owner="container web")),
     case("unknown container", PROXY | published(81), NONE, lost(owner="a container")),

@@ -5,10 +5,11 @@ import json
 import pytest
 
 from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import Unit, Units
+from blackstart.hoststate.model import Container, Unit, Units
 from blackstart.hoststate.subjects.containers import _parse_containers
 from blackstart.hoststate.subjects.units import _parse_units
 from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import engines, unit
 
 NOON = 1_893_499_200  # 2030-01-01 12:00:00 UTC
 DEAD = {"active": "inactive", "sub": "dead"}
@@ -20,7 +21,15 @@ def host(boot, uptime_s, containers=None, **fields):
     return state(units=units, containers=containers or {})
 
 
+def container_host(boot, uptime_s, status="running", **fields):
+    app = Container(name="app", image="app:1", image_id="1", status=status, **fields)
+    return host(boot, uptime_s, {"app": app})
+
+
 STABLE = host("1", 90_000, age_s=90_000)
+unit_or_container = pytest.mark.parametrize(
+    "build", [host, container_host], ids=["unit", "container"]
+)
 
 
 @pytest.mark.parametrize(
@@ -52,21 +61,24 @@ ActiveEnterTimestamp=Tue {started} UTC\nActiveEnterTimestampMonotonic=20000000""
         (80_000, 6, 500, "healthy"),
     ],
 )
+@unit_or_container
 def test_restarted_service_is_healthy_only_once_its_uptime_exceeds_its_time_between_crashes(
-    uptime_s, restarts, age_s, result
+    build, uptime_s, restarts, age_s, result
 ):
-    changes = compare(STABLE, host("2", uptime_s, restarts=restarts, age_s=age_s))
+    changes = compare(build("1", 90_000), build("2", uptime_s, restarts=restarts, age_s=age_s))
     assert ("loop" if changes.lost else "pending" if changes.pending else "healthy") == result
 
 
-def test_restart_loop_without_a_reboot_is_detected_from_the_time_between_the_two_reads():
-    (loss,) = compare(STABLE, host("1", 91_000, restarts=9, age_s=100)).lost
+@unit_or_container
+def test_restart_loop_without_a_reboot_is_detected_from_the_time_between_the_two_reads(build):
+    (loss,) = compare(build("1", 90_000), build("1", 91_000, restarts=9, age_s=100)).lost
     assert loss.looping
 
 
-def test_service_restarting_at_its_pre_reboot_rate_is_treated_as_healthy():
-    before = host("1", 90_000, restarts=900, age_s=50)
-    changes = compare(before, host("2", 950, restarts=9, age_s=50))
+@unit_or_container
+def test_service_restarting_at_its_pre_reboot_rate_is_treated_as_healthy(build):
+    before = build("1", 90_000, restarts=900, age_s=50)
+    changes = compare(before, build("2", 950, restarts=9, age_s=50))
     assert (changes.lost, changes.pending, changes.ages) == ((), (), {})
 
 
@@ -85,6 +97,25 @@ def test_inactive_unit_counts_as_permanently_down_only_if_nothing_can_still_star
     assert [loss.final for loss in compare(STABLE, host("2", 20, **DEAD, **fields)).lost] == [
         is_final
     ]
+
+
+@pytest.mark.parametrize(
+    ("status", "restart", "age_s", "is_final"),
+    [
+        ("exited", "no", 5, True),
+        ("exited", "no", 20, True),
+        ("exited", "no", 900, False),
+        ("exited", "no", None, False),
+        ("exited", "always", 900, True),
+        ("created", "always", 5, False),
+    ],
+)
+def test_stopped_container_is_awaited_unless_it_exited_in_this_boot_or_despite_its_restart_policy(
+    status, restart, age_s, is_final
+):
+    after = container_host("2", 20, status, restart=restart, age_s=age_s)
+    (loss,) = compare(container_host("1", 900), after).lost
+    assert loss.final is is_final
 
 
 @pytest.mark.parametrize(
@@ -130,16 +161,23 @@ def test_stopped_foreground_container_is_a_regression_only_if_it_ran_as_a_servic
 
 
 @pytest.mark.parametrize(
-    ("interval_s", "checked_at", "is_awaited"),
-    [(300, "11:50", False), (300, "11:59", True), (30, "11:50", True)],
+    ("interval_s", "checked_at", "due_s"),
+    [
+        (300, "11:50", []),
+        (300, "11:59", [0]),
+        (300, "11:58", [0]),
+        (30, "11:50", [30]),
+        (120, "11:50", [120]),
+    ],
 )
 def test_container_health_check_that_is_not_yet_due_is_listed_as_not_compared(
-    interval_s, checked_at, is_awaited
+    interval_s, checked_at, due_s
 ):
     checks = ["", f"2030-01-01T{checked_at}:00Z"]
     after = docker(health="starting", interval=interval_s * 10**9, checks=checks)
     changes = compare(docker(health="healthy"), after)
-    assert (bool(changes.pending), bool(changes.uncompared)) == (is_awaited, not is_awaited)
+    assert [problem.due_s for problem in changes.pending] == due_s
+    assert bool(changes.uncompared) is (not due_s)
 
 
 def test_health_check_time_is_read_in_the_time_zone_of_the_daemon():
@@ -168,3 +206,49 @@ def test_socket_activated_sshd_is_exempt_from_the_minimum_uptime_requirement(
     }
     running = state(units=Units(state="running", units=units))
     assert bool(compare(running, running).ages) is is_awaited
+
+
+@pytest.mark.parametrize(
+    ("name", "fields", "trigger", "is_awaited"),
+    [
+        ("a.service", {}, "", True),
+        ("a.service", {"file": "disabled"}, "", True),
+        ("a.service", {"file": "static"}, "", False),
+        ("a.service", {}, "a.timer", True),
+        ("a.service", {"file": "disabled"}, "a.timer", False),
+        ("a.service", {"sub": "exited"}, "", False),
+        ("a.service", {"restarts": 9, "age_s": 1}, "", False),
+        ("a.socket", {}, "", False),
+        ("getty@tty1.service", {}, "", False),
+        ("ssh.service", {"file": "disabled"}, "", True),
+        ("ssh.service", {"file": "disabled"}, "ssh.socket", False),
+    ],
+)
+def test_minimum_uptime_is_required_only_of_units_that_ran_as_steady_daemons(
+    name, fields, trigger, is_awaited
+):
+    others = {"web.service": unit(age_s=7)} | ({trigger: unit(triggers=(name,))} if trigger else {})
+    before, after = (
+        state(units=Units(state="running", units={name: own} | others))
+        for own in (unit(**fields), unit(age_s=0))
+    )
+    expected = {f"units/{name}": 0} if is_awaited else {}
+    assert compare(before, after).ages == expected | {"units/web.service": 7}
+
+
+@pytest.mark.parametrize(
+    ("fields", "one_off", "ages"),
+    [
+        ({"age_s": 7}, False, {"containers/app": 7}),
+        ({"age_s": 0}, False, {"containers/app": 0}),
+        ({"age_s": -1}, False, {}),
+        ({"age_s": 7, "status": "restarting"}, False, {}),
+        ({"age_s": 7}, True, {}),
+    ],
+    ids=["running", "just started", "clock set back", "restarting", "job"],
+)
+def test_minimum_uptime_is_required_only_of_running_service_containers(fields, one_off, ages):
+    before = state(
+        containers=container_host("1", 900).containers.value, **engines(app={"one_off": one_off})
+    )
+    assert compare(before, container_host("2", 20, **fields)).ages == ages
