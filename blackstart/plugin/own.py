@@ -152,10 +152,10 @@ def shipped_directories_to_add(
 
 def _is_unmarked_check(node: pytest.Item) -> bool:
     """Return whether a test is in a ``checks/`` directory and has no check or drill marker."""
-    root = node.config.rootpath.parent
-    if not node.path.is_relative_to(root) or "checks" not in node.path.relative_to(root).parts:
+    if any(node.get_closest_marker(name) for name in ("check", "drill")):
         return False
-    return all(node.get_closest_marker(name) is None for name in ("check", "drill"))
+    root = node.config.rootpath.parent
+    return node.path.is_relative_to(root) and "checks" in node.path.relative_to(root).parts
 
 
 def _scenario_key(item: pytest.Item) -> tuple[str, str]:

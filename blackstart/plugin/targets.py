@@ -420,14 +420,13 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
     marker = metafunc.definition.get_closest_marker("check")
     if marker is None:
         return
-    own = shipped_module_name(metafunc.definition.path) is None
     for fixture in CHECKED.keys() & set(metafunc.fixturenames):
         if is_provided_by_user(metafunc, fixture):
             continue
         declared, serving = CHECKED[fixture]
         skip = pytest.mark.skip(reason=_not_applicable(serving))
         servers = declared(inventory())
-        if fixture == "host" and own:
+        if fixture == "host" and shipped_module_name(metafunc.definition.path) is None:
             hosts = [
                 pytest.param(_shared_testinfra_host(metafunc.config, name), id=name)
                 for name in servers

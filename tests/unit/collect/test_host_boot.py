@@ -21,6 +21,8 @@ from blackstart.model.host_boot import EmergencyShell, HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
 from tests.rights import needs_own_root
+from tests.sites.loading import Runner as RecordedRunner
+from tests.unit.checks.host_boots import answers
 from tests.unit.invariants.site import document, site
 
 from .boot_script import asked
@@ -340,7 +342,7 @@ def test_nodes_are_asked_and_guests_with_leave(tmp_path: Path) -> None:
 
 
 class SlowHost:
-    """This machine: it ends ``pace`` sections in time, and never ``hung``."""
+    """A healthy host that finishes ``pace`` sections per request, and never finishes ``hung``."""
 
     def __init__(self, pace: int, hung: str = "") -> None:
         self._pace, self._hung = pace, hung
@@ -348,7 +350,7 @@ class SlowHost:
 
     def __call__(self, script: str) -> CommandResult:
         self.asked += 1
-        done = LocalRunner().run("here", "sh -s", stdin=script, timeout_s=60)
+        done = RecordedRunner({"a1": answers()}).run("a1", "sh -s", stdin=script, timeout_s=60)
         cuts = [match.start() for match in re.finditer(r"@@\w+ end ", done.stdout)]
         hung = re.search(rf"@@\w+ end {self._hung} ", done.stdout) if self._hung else None
         if hung is None and len(cuts) <= self._pace:
@@ -357,17 +359,16 @@ class SlowHost:
         raise TimedOut("late", stdout=done.stdout[:at], stderr=done.stderr)
 
 
-def test_a_slow_host_that_gets_on_is_read_to_the_end() -> None:
+def test_slow_host_is_read_completely_in_several_requests() -> None:
     slow = SlowHost((len(SECTIONS) - 1) // 2)
     runner = ScriptedRunner({"a1": slow})
     facts = collect_boot_facts(runner, "a1", timeout_s=90, until=time.monotonic() + 90)
-    whole = collect_boot_facts(LocalRunner(), "a1", timeout_s=90)
     assert slow.asked == 3
-    for name in HostBootFacts.model_fields:
-        assert getattr(facts, name).known == getattr(whole, name).known, name
+    assert facts.units.known
+    assert facts == collect_boot_facts(RecordedRunner({"a1": answers()}), "a1", timeout_s=90)
 
 
-def test_what_hangs_for_good_hides_nothing_else() -> None:
+def test_section_that_always_hangs_does_not_hide_the_later_sections() -> None:
     slow = SlowHost(len(SECTIONS), hung=SECTIONS[3].name)
     runner = ScriptedRunner({"a1": slow})
     facts = collect_boot_facts(runner, "a1", timeout_s=90, until=time.monotonic() + 90)

@@ -14,6 +14,7 @@ import pytest
 from blackstart.cli.main import COMMANDS, blackstart
 from blackstart.faults.base import manual_command
 from blackstart.loader.inventory import parse
+from blackstart.reports.drill.allure_program import ALLURE_VERSION, cache_directory
 from blackstart.runtime.invocation import (
     TAKEN_BY,
     command_line,
@@ -75,7 +76,11 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_drill_asks_once_for_the_consent_to_its_own_fault(home):
+def test_a_drill_asks_once_for_the_consent_to_its_own_fault(home, monkeypatch):
+    # A recent failure keeps the report from downloading Allure.
+    monkeypatch.setenv("XDG_CACHE_HOME", str(home / "cache"))
+    cache_directory().mkdir(parents=True)
+    (cache_directory() / f"allure-{ALLURE_VERSION}.failed").write_text("offline")
     ran = run(home, "blackstart", "drill", "--inventory=lab.yaml", "--arm=lab", "-k", "guest_stop")
     assert ran.code == 3, ran.said
     assert ran.said.count("may_break: {guest-stop:") == 1, ran.said
