@@ -18,10 +18,7 @@ IMPORTED = tuple(map(import_module, preloaded.PRODUCT))
 """What a run imports first is forgotten after it, and numpy cannot be imported twice."""
 BOUND_S = 280.0
 """For a run in a process of its own: below the bound of a test, and generous on a slow machine."""
-UNUSED = tuple(
-    f"-pno:{plugin}"
-    for plugin in ("asyncio", "anyio", "hypothesispytest", "cacheprovider", "doctest", "pastebin")
-)
+UNUSED = ("-p", "no:asyncio", "-p", "no:hypothesispytest", "-p", "no:cacheprovider")
 UNRECORDED = SimpleNamespace(getcalls=lambda name: ())
 """Instead of a record of each call of a hook, which takes longer than the hooks."""
 
