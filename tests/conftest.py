@@ -19,6 +19,7 @@ from execnet import XSpec
 from blackstart.runtime import redaction
 from blackstart.runtime.invocation import repeating_options
 from tests import fast_disk, fast_metadata, hypothesis_settings, preloaded, programs, reach, suites  # noqa: F401
+from tests.scheduling import SharedCacheScheduling
 from tests.skips import Skips
 
 programs.to_path()
@@ -37,7 +38,7 @@ STATE = pytest.StashKey[str]()
 LONG = frozenset(
     f"tests/unit/{name}.py"
     for name in (
-        *("checks/test_every_check_can_fail", "cli/test_interrupted", "cli/test_stopped_terminal"),
+        *("cli/test_interrupted", "cli/test_stopped_terminal"),
         *("cli/test_verify", "cli/test_verify_isolation", "forecast/test_predict"),
         *("plugin/test_plugin", "power/test_outlook", "reports/test_browser"),
         *("reports/test_report", "project/test_stored", "project/test_wheel"),
@@ -184,6 +185,10 @@ def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> No
     worker = preloaded.share(files)
     for spec in specs:
         spec.python = worker
+
+
+def pytest_xdist_make_scheduler(config: pytest.Config) -> SharedCacheScheduling | None:
+    return SharedCacheScheduling(config) if config.option.dist == "loadfile" else None
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:

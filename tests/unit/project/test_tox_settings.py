@@ -12,6 +12,7 @@ import pytest
 
 from tests import preloaded, suites
 from tests.conftest import LONG
+from tests.scheduling import SHARED_CACHES
 
 ROOT = Path(__file__).parents[3]
 
@@ -30,8 +31,8 @@ def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
         assert suite in settings["testenv:release"]["commands"]
 
 
-def test_the_files_that_are_scheduled_first_exist() -> None:
-    assert [name for name in LONG if not (ROOT / name).is_file()] == []
+def test_files_with_special_scheduling_exist() -> None:
+    assert [name for name in (*LONG, *SHARED_CACHES) if not (ROOT / name).is_file()] == []
 
 
 @pytest.mark.parametrize("name", ["demo", "test"])
