@@ -187,8 +187,8 @@ def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> No
         spec.python = worker
 
 
-def pytest_xdist_make_scheduler(config: pytest.Config) -> SharedCacheScheduling | None:
-    return SharedCacheScheduling(config) if config.option.dist == "loadfile" else None
+def pytest_xdist_make_scheduler(config: pytest.Config, log) -> SharedCacheScheduling | None:
+    return SharedCacheScheduling(config, log) if config.option.dist == "loadfile" else None
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:

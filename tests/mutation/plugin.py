@@ -181,17 +181,18 @@ class Runner:
         tests = self.covering[file, mutant.line] or {
             it for line in mutant.statement for it in self.covering[file, line]
         }
-        by_file = defaultdict(list)
+        by_file, ends_at = Counter(), {}
         for test in sorted(tests, key=lambda it: (self.seconds[it], it)):
-            by_file[self.items[test].path].append(test)
+            by_file[self.items[test].path] += self.seconds[test]
+            ends_at[test] = by_file[self.items[test].path]
         package = mutant.file.relative_to(ROOT / "blackstart").parts[0]
 
         def distance(test):
             path = self.items[test].path
             return package not in path.relative_to(ROOT).parts, mutant.file.stem not in path.stem
 
-        # Tests of the mutant's own package and module come first. The files take turns.
-        turns = [it for turn in zip_longest(*by_file.values()) for it in turn if it]
+        # Tests of the mutant's own package and module come first. Each file gets equal time.
+        turns = sorted(ends_at, key=ends_at.get)
         selected, spent = [], 0.0
         for test in sorted(turns, key=distance):
             if not selected or spent + self.seconds[test] <= BUDGET_S:
