@@ -25,6 +25,8 @@ def describe(loss: Loss) -> str:
     if loss.power_cut_only:
         text = f"after a power cut, but not after a clean reboot, {text}"
     text += describe_consequences(loss.consequences)
+    if loss.expired:
+        text += f" (tolerated until {loss.expired.until})"
     return f"{text}; unproven, because {loss.lack.reason}" if loss.lack else text
 
 
