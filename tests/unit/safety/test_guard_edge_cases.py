@@ -526,13 +526,24 @@ def test_guards_see_the_guests_and_mounts_that_the_inventory_omits(
     assert result_of(guard, power_cut, changes) == expected
 
 
+BOX_WITHOUT_LOGIN = {"inventory.guests.box.ssh": False}
+FROM_NAS = {"inventory.mounts.m.server": "nas"}
+
+
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
         ({}, refuses("mounts on box could not be read")),
         ({"inventory.guests.box.running": False}, passes("/mnt on a1")),
-        ({"inventory.guests.box.ssh": False}, passes("/mnt on a1")),
+        (BOX_WITHOUT_LOGIN, passes("/mnt on a1")),
         ({"inventory.guests.box.running": False} | mounted(True), passes("respond: /mnt on a1;")),
+        (BOX_WITHOUT_LOGIN | mounted(True), passes("respond: /mnt on a1;")),
+        (BOX_WITHOUT_LOGIN | mounted(True) | FROM_NAS, passes("/mnt on a1, /mnt on box;")),
+        (
+            BOX_WITHOUT_LOGIN | mounted(True, False) | FROM_NAS,
+            refuses("nas do not respond: /mnt on box"),
+        ),
+        (BOX_WITHOUT_LOGIN | mounted() | FROM_NAS | {"facts.mounts": {}}, refuses("(no data)")),
     ],
 )
 def test_nas_without_a_login_is_judged_only_from_running_clients_with_a_login(

@@ -10,7 +10,7 @@ from blackstart.hoststate.guests.model import Guest, Hypervisor
 from blackstart.twin.change import findings as change_findings
 from blackstart.twin.coverage import assess_modified_twin, assess_twin
 from blackstart.twin.guests.containers import Container
-from blackstart.twin.hosted import split_tolerated
+from blackstart.twin.hosted import running_guests, split_tolerated
 from blackstart.twin.loss import GUESTS, NO_NAS, UPGRADE_INSTALLS, UPGRADE_KEEPS, Loss
 from blackstart.twin.upgrade import findings as upgrade_findings
 from tests.unit.twin import states
@@ -110,3 +110,29 @@ def test_twin_that_was_not_upgraded_or_modified_has_no_post_change_comparison():
         assess_modified_twin(trial(assessment=EQUAL, last=SimpleNamespace(assessment=EQUAL)))
         is None
     )
+
+
+@pytest.mark.parametrize(
+    ("changes", "names"),
+    [
+        ({}, ["ha", "web"]),
+        ({"declared_as": "www"}, ["ha", "www"]),
+        ({"name": ""}, ["ha", "200"]),
+        ({"name": "ha"}, ["100", "200"]),
+        ({"name": "ha", "status": "stopped"}, ["100"]),
+        ({"name": "ha", "status": "absent"}, ["ha"]),
+        ({"node": "other"}, ["ha"]),
+        ({"is_temporary": True}, ["ha"]),
+    ],
+)
+def test_permanent_running_guests_are_listed_by_name_or_by_id_if_the_name_is_ambiguous(
+    changes, names
+):
+    guests = {VM.key: VM, WEB.key: WEB.model_copy(update=changes)}
+    assert [*running_guests(states.snapshot(hypervisor=Hypervisor(guests=guests)))] == names
+
+
+@pytest.mark.parametrize("subject", ["300", "2000/cron.service"])
+def test_tolerance_for_one_container_does_not_hide_the_loss_of_another_guest(subject):
+    loss = replace(NOT_STARTED, subject=subject)
+    assert hypervisor_trial(loss, tolerate=["hosts/nas/guests/web"]).losses == (loss,)

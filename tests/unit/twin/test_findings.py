@@ -184,3 +184,9 @@ def compared(*losses):
 )
 def test_twin_summary_counts_the_boots_and_the_recovered_units_ports_and_routes(tried, text):
     assert summary(tried) == Ending(text)
+
+
+def test_evidence_of_a_passed_boot_has_the_reason_for_each_skipped_comparison():
+    _, assessment = BASELINE.compare(states.snapshot(mounts=None, routes=None))
+    (boots,) = results(assessment=assessment, compared={BOOTS})
+    assert boots.evidence[1:] == (Ending("^not compared: ...exit 1"),) * 2

@@ -187,6 +187,13 @@ def test_twin_regression_is_classified_as_final_only_if_waiting_cannot_resolve_i
     assert judge.status_of(loss) is status
 
 
+def test_same_unit_on_the_host_and_in_a_container_is_awaited_under_separate_keys():
+    on_host = replace(FAILED, problem=Problem(part="units", text="", subject="a"))
+    in_container = replace(on_host, subject="200/a")
+    assert judge.item_of(on_host) == on_host.problem.key
+    assert len({*map(judge.item_of, (on_host, in_container, Loss(UNITS, "b", "")))}) == 3
+
+
 A, B, SPOILT = {"a": FAILED}, {"b": FAILED}, {"a": replace(FAILED, lack=SLOW)}
 
 

@@ -13,7 +13,7 @@ from blackstart.verification.previous_boot import PreviousBoot
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import unit, units
 from tests.unit.verification.home import NGINX, PHOTOS, finding
-from tests.unit.verification.test_observer import Host, snapshot
+from tests.unit.verification.test_observer import SETTLE_S, STARTUP_S, Host, snapshot
 
 
 def test_service_that_crashes_after_a_go_verdict_marks_the_reboot_as_failed(home):
@@ -53,6 +53,20 @@ def test_verify_blames_a_service_failure_on_the_reboot_only_within_30_minutes_of
     host.read = read
     seen = host.observe(None, age_s=0, good=memory.good, latest=memory.latest)
     assert (len(seen.findings), len(seen.memory.good)) == (is_loss, is_loss)
+
+
+@pytest.mark.parametrize(
+    ("active", "waited_s"), [("activating", STARTUP_S), ("inactive", SETTLE_S)]
+)
+def test_service_that_goes_down_after_a_go_verdict_gets_the_startup_time_only_if_it_is_starting(
+    monkeypatch, active, waited_s
+):
+    host, running = Host(monkeypatch), state(**units({"a.service": unit(age_s=100)}))
+    memory = host.observe(running, latest=snapshot(running)).memory
+    down = state(**units({"a.service": unit(active)}))
+    seen = host.observe(down, good=memory.good, latest=memory.latest)
+    assert [result.verdict for result in seen.findings] == ["fail"]
+    assert host.slept_s == pytest.approx(waited_s)
 
 
 def test_watch_runs_again_30_minutes_after_a_boot(home, monkeypatch):

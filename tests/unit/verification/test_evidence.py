@@ -174,6 +174,10 @@ def hidden_by(*entries, first, second):
         ([], failure(A), failure(A, B), []),
         ([accept()], failure(problem="91% full"), failure(problem="95% full"), []),
         ([accept()], failure(problem="x"), failure(problem="x; y"), ["y"]),
+        ([accept()], failure(problem="x"), failure(A, problem="x"), []),
+        ([accept()], failure(problem="x; y"), failure(A, problem="x"), []),
+        ([accept()], failure(problem="x"), failure(A, problem="x; y"), [A]),
+        ([accept()], failure(problem=f"off ({A})"), failure(A, B, problem="both are off"), [B]),
     ],
 )
 def test_accepting_a_whole_check_warns_when_that_hides_a_new_failure(

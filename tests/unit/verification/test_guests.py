@@ -2,10 +2,12 @@
 
 import pytest
 
+from blackstart.hoststate.guests.model import Event
 from blackstart.verification import stops
 from blackstart.verification.previous_boot import PreviousBoot
 from tests.unit.hoststate.guests.records import BIOS, container, node, rebooted, vm
 from tests.unit.hoststate.states import nginx, state
+from tests.unit.hoststate.subjects.cases import unit, units
 from tests.unit.verification.test_observer import Host, snapshot
 
 SERVING, IDLE = state(**nginx("active")), state(**nginx("inactive"))
@@ -51,3 +53,23 @@ def test_unit_stopped_deliberately_in_an_lxc_guest_fails_verify_with_a_pct_exec_
     monkeypatch.setattr(stops, "read_previous_boot", lambda *_: previous)
     found = runs(rebooted(container(), inside=IDLE), node(container(), inside=SERVING))
     assert found == [("fail", "pct exec 200 -- systemctl start -- nginx.service")]
+
+
+def test_loss_inside_a_guest_stays_open_while_the_whole_guest_is_down(runs):
+    runs(rebooted(container(), inside=IDLE), node(container(), inside=SERVING))
+    assert runs(rebooted(container(status="stopped"))) == [("fail", "hosts/nas/guests/web")]
+
+
+def test_later_failure_of_another_unit_in_a_guest_is_not_attributed_to_the_reboot(runs):
+    def inside(a, b):
+        return state(**units({"a.service": unit(a), "b.service": unit(b)}))
+
+    before = node(container(), inside=inside("active", "active"))
+    lost = [("fail", "hosts/nas/guests/web/units/a.service")]
+    assert runs(rebooted(container(), inside=inside("failed", "active")), before) == lost
+    assert runs(rebooted(container(), inside=inside("failed", "failed"))) == lost
+
+
+def test_guest_that_the_owner_stopped_is_reported_with_a_start_command_instead_of_as_a_loss(runs):
+    stopped = container(status="stopped", event=Event(kind="stopped"))
+    assert runs(rebooted(stopped), node(container())) == [("fail", "pct start 200")]

@@ -5,10 +5,20 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from blackstart.hoststate.model import Unit
+from blackstart.hoststate.model import HostState, Unit
 from blackstart.verification.losses import local_time
+from blackstart.verification.memory import (
+    PLAN_LASTS,
+    GoodState,
+    HostMemory,
+    PlannedReboot,
+    Snapshot,
+)
+from blackstart.verification.neighbours import Neighbourhood
+from blackstart.verification.observation import ObservationRequest
 from blackstart.verification.previous_boot import PreviousBoot
 from tests.unit.verification.home import PHOTOS
+from tests.unit.verification.test_evidence import boot, day
 
 
 @pytest.fixture
@@ -152,3 +162,64 @@ def test_deliberate_stops_on_another_host_are_searched_from_the_time_of_its_base
     monkeypatch.setattr("blackstart.verification.reboots.read_previous_boot", read_previous_boot)
     after(home)
     assert offsets["app"] == 0
+
+
+MINUTE = timedelta(minutes=1)
+
+
+def read_at(at):
+    return Snapshot(at=at, boot_id="old", state=HostState())
+
+
+def neighbourhood(unreachable=(), **memories):
+    return Neighbourhood(ObservationRequest(memories=memories, began=day(2)), {}, unreachable)
+
+
+@pytest.mark.parametrize(
+    ("file_format", "at", "is_baseline"),
+    [
+        (2, boot().state_at, True),
+        (2, boot().state_at - MINUTE, False),
+        (1, boot().state_at - MINUTE, True),  # format 1 gave each host of a run its own time
+        (1, boot().state_at - 10 * MINUTE, False),
+        (2, boot().at - MINUTE, True),
+        (2, boot().at, False),
+    ],
+)
+def test_state_of_a_peer_is_its_baseline_only_if_read_between_the_last_run_and_the_reboot(
+    file_format, at, is_baseline
+):
+    hosts = neighbourhood(
+        app=HostMemory(latest=read_at(at)), nas=HostMemory(format=file_format, boot=boot())
+    )
+    assert (hosts.baseline("app") is not None) is is_baseline
+
+
+def test_peer_is_compared_for_the_announced_reboot_when_two_hosts_have_rebooted():
+    hosts = neighbourhood(
+        app=HostMemory(latest=read_at(day(1))),
+        other=HostMemory(boot=boot()),
+        nas=HostMemory(boot=boot(), planned=PlannedReboot(at=day(1.4), boot_id="old")),
+    )
+    assert hosts.baseline("app").beside.host == "nas"
+
+
+@pytest.mark.parametrize(
+    ("nas", "unreachable", "is_pinned"),
+    [
+        ({"at": day(2)}, [], False),
+        ({"at": day(2) - 2 * PLAN_LASTS + MINUTE}, ["nas"], True),
+        ({"at": day(2) - 2 * PLAN_LASTS}, ["nas"], False),
+        ({}, ["nas"], False),
+        ({"planned": PlannedReboot(at=day(2), boot_id="old")}, [], True),
+        ({"planned": PlannedReboot(at=day(2), boot_id="older")}, [], False),
+        ({"planned": PlannedReboot(at=day(2) - PLAN_LASTS, boot_id="old")}, [], False),
+        ({"good": [GoodState(snapshot=read_at(day(0)))]}, [], True),
+    ],
+)
+def test_earlier_state_of_a_peer_is_kept_while_a_host_is_about_to_reboot_recently_down_or_booting(
+    nas, unreachable, is_pinned
+):
+    app = HostMemory(pinned=read_at(day(0)), latest=read_at(day(1)))
+    hosts = neighbourhood(unreachable, app=app, nas=HostMemory(latest=read_at(day(0)), **nas))
+    assert hosts.prepare("app").pinned == (app.pinned if is_pinned else None)

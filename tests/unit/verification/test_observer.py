@@ -78,7 +78,8 @@ class Host:
     def hold_refusals(self, _state):
         self.reads.append("held")
 
-    def read_previous_boot(self, _runner, _host, _before, lost, _settled_at):
+    def read_previous_boot(self, _runner, _host, _before, lost, settled_at):
+        self.settled_at = settled_at
         self.asked = self.asked or sorted(problem.subject for problem in lost)
         return self.previous
 
@@ -317,3 +318,20 @@ def test_failed_unit_is_reported_once_when_it_regressed_against_two_stored_basel
     without_port = host_state(ports=Ports(listeners={}))
     found = host_state("failed", ports=Ports(listeners={}))
     assert len(host.observe(found, good=[good], latest=snapshot(without_port)).findings) == 1
+
+
+def test_stop_after_a_reboot_counts_as_deliberate_only_from_the_end_of_the_boot_budget(host):
+    booted_at, age_s = 50_000, 1000
+    host.observe(FAILED.model_copy(update={"taken_at": booted_at + age_s}), age_s)
+    assert host.settled_at == booted_at + BUDGET_S
+
+
+@pytest.mark.parametrize(
+    ("before", "found", "path"), [(WELL, UNREAD, "hosts/nas/ports"), (UNREAD, WELL, None)]
+)
+def test_unreadable_part_has_a_path_to_accept_only_if_it_stays_open_for_a_later_run(
+    host, before, found, path
+):
+    seen = host.observe(found, age_s=5000, latest=snapshot(before))
+    assert [(result.verdict, result.path) for result in seen.findings] == [("unproven", path)]
+    assert bool(seen.memory.good) is bool(path)

@@ -2,7 +2,7 @@
 
 import json
 import os
-from datetime import date
+from datetime import date, timedelta
 from pathlib import Path
 
 import pytest
@@ -20,6 +20,7 @@ from blackstart.model.finding import (
     expired_acceptance_findings,
 )
 from blackstart.model.inventory import Acceptance, Inventory
+from blackstart.model.races import RACES, Race
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import VerifyResult
 from blackstart.reports.findings.book import findings_file, read, update_under_lock
@@ -32,6 +33,7 @@ from blackstart.verification.evidence import Evidence
 from blackstart.verification.memory import (
     GoodState,
     HostMemory,
+    NeighbourReboot,
     PlannedReboot,
     memory_file,
     named_hosts_directory,
@@ -42,10 +44,15 @@ from blackstart.verification.status import read_site_status, result_file
 from tests.unit.safety.test_journal_kinds import planned, write
 from tests.unit.support.ending import Ending
 from tests.unit.verification.home import SITE, finding
-from tests.unit.verification.test_evidence import TWIN, day, failure, of_twin, stored
+from tests.unit.verification.test_evidence import TWIN, boot, day, failure, of_twin, stored
 from tests.unit.verification.test_observer import snapshot
 
 INVENTORY, DRILLS = Inventory.model_validate(SITE), Path("drills")
+
+
+def races(*consumers):
+    lost = tuple(Race(consumer=name, provider="db", delay_s=45) for name in consumers)
+    return stored("verify", RACES, races=lost)
 
 
 @pytest.mark.parametrize(
@@ -53,10 +60,12 @@ INVENTORY, DRILLS = Inventory.model_validate(SITE), Path("drills")
     [
         (stored("verify", NEWLY_HIDDEN), "", []),
         (stored("verify", "check"), "", ["^last seen 2 days ago...findings close ..."]),
-        (stored("verify", "check", vanished=True), "", ["^open since 2 days ago..."]),
-        (stored("verify", CAME_BACK), "me@nas", ["^open since...--host nas"]),
+        (stored("verify", "check", vanished=True), "", ["^open since 2 days ago; if this is..."]),
+        (stored("verify", CAME_BACK), "me@nas", ["^open since...all losses...--host nas"]),
         (of_twin(), "", ["a twin...--twin --before reboot:nas...", "close ..."]),
         (of_twin(), "me@nas", ["verify me@nas --twin", "--host nas"]),
+        (races("a"), "", ["--twin --races...", "close it: ..."]),
+        (races("a", "b"), "", ["--twin --races...", "close all races of this host: ..."]),
         (
             stored("test_a", "b", options=("-x",)),
             "",
@@ -71,6 +80,13 @@ def test_failure_from_an_earlier_run_lists_commands_to_rerun_the_check_and_close
 ):
     (found,) = recall.with_open_failures([], [item], INVENTORY, day(2), hosts)
     assert found.notes == tuple(map(Ending, notes))
+
+
+@pytest.mark.parametrize(("minutes", "has_age"), [(10, False), (90, True)])
+def test_age_of_a_loss_is_omitted_if_the_current_run_may_have_found_it(minutes, has_age):
+    now = day(0) + timedelta(minutes=minutes)
+    (found,) = recall.with_open_failures([], [stored("verify", CAME_BACK)], INVENTORY, now)
+    assert found.notes[0].startswith("open since") is has_age
 
 
 @pytest.mark.parametrize(
@@ -156,6 +172,26 @@ def test_old_baseline_is_discarded_once_the_owner_has_closed_the_related_finding
     SiteRecord(INVENTORY, DRILLS).add(Evidence(day(0), []), {"nas": memory})
     store(findings_file(DRILLS, "rack"), item)
     assert len(SiteRecord(INVENTORY, DRILLS).read_memories()["nas"].good) == is_kept
+
+
+def test_closing_a_finding_accepts_only_the_reported_losses_of_the_hosts_own_reboot(home):
+    def lost(key, judged, **more):
+        return GoodState(snapshot=snapshot(), judged_at=day(judged), missing=(key,), **more)
+
+    good = [
+        lost("units/later", 3),
+        lost("units/client", 1, beside=NeighbourReboot(host="app", at=day(1))),
+        lost("units/own", 1, confirm_at=day(4)),
+    ]
+    record = SiteRecord(INVENTORY, DRILLS)
+    record.add(Evidence(day(0), []), {"nas": HostMemory(good=good, boot=boot())})
+    store(findings_file(DRILLS, "rack"), closed(LOSS, 2))
+    memory = record.read_memories()["nas"]
+    assert memory.boot.accepted == ("units/own",)
+    assert [(kept.missing, kept.confirm_at) for kept in memory.good] == [
+        (("units/later",), None),
+        ((), day(4)),
+    ]
 
 
 def test_damaged_state_of_one_host_does_not_hide_that_of_the_next(home):

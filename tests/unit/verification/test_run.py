@@ -1,6 +1,7 @@
 """What one run of ``verify`` reads, stores and suggests for each of its options."""
 
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,7 @@ from blackstart.verification.memory import memory_file, read_memory
 from blackstart.verification.request import Twins, VerifyRequest
 from blackstart.verification.run import run_verify, save_result
 from blackstart.verification.status import result_file
+from tests.unit.hoststate.startup.test_dependencies import client
 from tests.unit.support.ending import Ending
 from tests.unit.verification.home import SITE, finding
 
@@ -321,3 +323,40 @@ def test_checks_are_repeated_only_if_they_timed_out_while_a_twin_was_running(
     findings = verify(home, boot_twins=boot_twins, **options).result.findings
     (slow,) = (item for item in findings if item.check == "slow")
     assert (slow.verdict is Verdict.PASS) is is_repeated
+
+
+def test_verify_json_has_the_exact_start_time_and_the_result_time_in_whole_seconds(home):
+    earliest = datetime.now(UTC)
+    found = verify(home)
+    began, taken = (datetime.fromisoformat(found.document[key]) for key in ("began_at", "taken_at"))
+    assert earliest <= began <= found.at
+    assert taken == found.at.replace(microsecond=0)
+
+
+@pytest.mark.parametrize(
+    ("options", "clients"),
+    [(REBOOT, ("app on pi uses port 6379",)), (REBOOTED, ()), ({"before": "cold-start"}, ())],
+)
+def test_clients_of_a_host_are_listed_only_before_a_reboot_of_that_host(home, options, clients):
+    home.declare(nodes={"nas": {"address": "192.0.2.8", "role": "host"}})
+    home.add_neighbour("pi").state = lambda: client(6379, "192.0.2.8")
+    found = verify(home, **options)
+    assert found.report.clients == found.document.get("clients", ()) == clients
+
+
+@pytest.mark.parametrize(
+    ("everything", "expected"),
+    [
+        (False, ("nas: not compared in full: smbd; nmbd",)),
+        (True, ("nas: not compared: smbd: idle", "nas: not compared: nmbd: UDP")),
+    ],
+)
+def test_report_lists_once_what_a_twin_did_not_compare_before_or_after_an_upgrade(
+    home, everything, expected
+):
+    def stage(*gaps):
+        return {"coverage": {"not_compared": gaps}}
+
+    twin = stage("smbd: idle") | {"upgrade": stage("smbd: idle", "nmbd: UDP")}
+    twins = Twins(document={"twins": {"nas": twin}})
+    assert verify(home, boot_twins=lambda *_: twins, everything=everything).report.twins == expected
