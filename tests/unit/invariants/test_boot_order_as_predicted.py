@@ -90,7 +90,7 @@ def test_boot_order_check_fails_when_a_guest_recovers_far_later_than_predicted()
         "guest/maas was predicted to be back 70s after power returned, but was still down after "
         "3m49s"
     )
-    assert judged(drill(guest__maas=190.0))["stage 3"].verdict is PASS
+    assert judged(drill(guest__maas=201.0))["stage 3"].verdict is PASS
 
 
 def test_boot_order_check_passes_a_late_guest_when_the_prediction_is_only_a_lower_bound() -> None:
@@ -163,8 +163,9 @@ def test_boot_order_check_is_unproven_when_fstab_or_a_guest_config_is_unreadable
     assert found.reason.startswith(
         "the boot graph is incomplete for boot/pve1: could not read what it mounts"
     )
-    of_guest = judged(drill(), prediction(sites.unreadable(inputs(3), "maas")))["stage 3"]
-    assert of_guest.verdict is UNPROVEN
+    of_guest = judged(drill(), prediction(sites.unreadable(inputs(3), "maas")))
+    assert of_guest["stage 3"].verdict is UNPROVEN
+    assert of_guest["stage 4"].verdict is PASS, "its services are compared with its observed boot"
 
 
 def test_boot_order_check_passes_when_a_mount_responds_later_than_the_guests_on_it() -> None:

@@ -189,3 +189,8 @@ def test_recovery_time_includes_the_latency_of_the_first_stable_successful_probe
     probe = sampled("+++-+++++++")
     slow = tuple(it.model_copy(update={"latency_s": 0.5 * (it.at == 4)}) for it in probe.samples)
     assert measure_recovery(probe.model_copy(update={"samples": slow}), 2, 10, 3).upper_s == 2.5
+
+
+def test_recovery_within_a_second_is_reported_rather_than_a_probe_that_never_failed():
+    recoveries = (Recovery(0, 0, 10, fell=False), Recovery(0.2, 0.4, 10, fell=True))
+    assert describe_slowest_recovery(recoveries, 30) == Ending("0.2s to 0.4s...")

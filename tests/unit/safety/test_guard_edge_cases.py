@@ -240,6 +240,8 @@ def only_down(*names):
 
 
 BOX_STOPPED = {"facts.guests.box.status": observed("stopped")}
+NO_MARKER = {"": lambda request: drifted(request, CommandResult(0, "", ""))}
+THIRD_NODE = {"inventory.nodes.a3": small_site().nodes["a2"]}
 LEFT = {"site.deadmen": SimpleNamespace(traces=lambda host: ("old",) * (host == "box"))}
 
 
@@ -272,7 +274,8 @@ LEFT = {"site.deadmen": SimpleNamespace(traces=lambda host: ("old",) * (host == 
         ("leftovers", LEFT, Ending("^passed...timer on a1")),
         ("leftovers", LEFT | {"plan.undo_host": "box"}, refuses("on box: old; ...recover")),
         ("leftovers", LEFT | {"plan.undo_host": "box", "site.twin": True}, refuses("twin of box")),
-        ("drift", {"": lambda it: drifted(it, CommandResult(0, "", ""))}, passes("on a2")),
+        ("drift", NO_MARKER, passes("on a2")),
+        ("drift", THIRD_NODE | NO_MARKER, passes("on a3")),
         ("never-down", never_down("mount/m") | only_down("a2"), refuses("every member")),
         ("never-down", never_down("mount/m") | only_down("box"), refuses("every member")),
         ("never-down", never_down("mount/m") | only_down("k1"), passes("1 declared")),

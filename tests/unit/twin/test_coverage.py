@@ -1,6 +1,7 @@
 """The summary of a twin counts its guests, and names them as a drill does."""
 
 from dataclasses import replace
+from datetime import datetime
 from types import SimpleNamespace
 
 import pytest
@@ -9,6 +10,7 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.guests.model import Guest, Hypervisor
 from blackstart.twin.change import findings as change_findings
 from blackstart.twin.coverage import assess_modified_twin, assess_twin
+from blackstart.twin.findings import describe
 from blackstart.twin.guests.containers import Container
 from blackstart.twin.hosted import running_guests, split_tolerated
 from blackstart.twin.loss import GUESTS, NO_NAS, UPGRADE_INSTALLS, UPGRADE_KEEPS, Loss
@@ -136,3 +138,15 @@ def test_permanent_running_guests_are_listed_by_name_or_by_id_if_the_name_is_amb
 def test_tolerance_for_one_container_does_not_hide_the_loss_of_another_guest(subject):
     loss = replace(NOT_STARTED, subject=subject)
     assert hypervisor_trial(loss, tolerate=["hosts/nas/guests/web"]).losses == (loss,)
+
+
+@pytest.mark.parametrize(("day", "is_expired"), [(1, False), (2, True)])
+def test_loss_of_a_guest_is_tolerated_through_the_expiry_date_and_then_reported_with_that_date(
+    monkeypatch, day, is_expired
+):
+    clock = SimpleNamespace(now=lambda zone: datetime(2030, 1, day, tzinfo=zone))
+    monkeypatch.setattr("blackstart.twin.hosted.datetime", clock)
+    entry = {"path": "hosts/nas/guests/ha", "reason": "known", "until": "2030-01-01"}
+    reported, _ = split_tolerated([NOT_STARTED], states.baseline(node(VM), tolerate=[entry]))
+    expected = ["it does not start (tolerated until 2030-01-01)"] if is_expired else []
+    assert [*map(describe, reported)] == expected

@@ -190,3 +190,10 @@ def test_evidence_of_a_passed_boot_has_the_reason_for_each_skipped_comparison():
     _, assessment = BASELINE.compare(states.snapshot(mounts=None, routes=None))
     (boots,) = results(assessment=assessment, compared={BOOTS})
     assert boots.evidence[1:] == (Ending("^not compared: ...exit 1"),) * 2
+
+
+def test_finding_of_a_twin_names_the_date_on_which_its_tolerance_expired():
+    entry = {"path": "hosts/nas/units/cron.service", "reason": "known", "until": "2020-01-01"}
+    twin = states.snapshot(units=states.UNITS | {"cron.service": states.FAILED})
+    (loss,), _ = states.baseline(tolerate=[entry]).compare(twin)
+    assert results(loss)[0].problem == Ending("cron.service...(tolerated until 2020-01-01)")

@@ -15,6 +15,7 @@ from blackstart.twin.judge import (
     IDLE_AT_PROMPT_S,
     IDLE_S,
     LOADER_SILENCE_S,
+    STALLED_S,
     STILL_STARTING,
     Appliance,
     Observation,
@@ -252,3 +253,20 @@ def test_failure_that_a_later_twin_boot_does_not_repeat_is_kept_as_unproven():
     assert [(key, it.lack) for key, it in judge.confirm([SPOILT, B, {}]).items()] == [
         ("b", judge.ONCE)
     ]
+
+
+@pytest.mark.parametrize(
+    ("boot", "waited_s", "following", "following_waited_s", "is_excused"),
+    [
+        (A, STALLED_S, {}, STALLED_S / 2, True),
+        (A, STALLED_S - 1, {}, 0, False),
+        (A, STALLED_S, {}, STALLED_S / 2 + 1, False),
+        (A, STALLED_S, A, 0, False),
+        (SPOILT, STALLED_S, {}, 0, False),
+    ],
+)
+def test_failure_in_a_boot_with_stalled_disks_is_a_warning_only_if_a_much_faster_boot_passes(
+    boot, waited_s, following, following_waited_s, is_excused
+):
+    excused = judge.excuse_stalled_boot(boot, waited_s, following, following_waited_s)
+    assert [loss.lack.minor for loss in excused.values()] == ([True] if is_excused else [])

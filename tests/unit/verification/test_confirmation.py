@@ -38,13 +38,21 @@ def test_verify_passes_and_reports_a_deliberately_stopped_service_until_it_is_re
     assert "on purpose" not in home.run("verify").output
 
 
-@pytest.mark.parametrize(("ended_at_s", "is_loss"), [(1800, True), (1900, False), (None, False)])
+@pytest.mark.parametrize(
+    ("ended_at_s", "read_at_s", "is_loss"),
+    [
+        (1800, 86_400, True),
+        (1900, 86_400, False),
+        (None, 86_400, False),
+        (None, 1900, True),  # the watch's confirming run starts only when the time is over
+    ],
+)
 def test_verify_blames_a_service_failure_on_the_reboot_only_within_30_minutes_of_boot(
-    monkeypatch, ended_at_s, is_loss
+    monkeypatch, ended_at_s, read_at_s, is_loss
 ):
     host, running = Host(monkeypatch), state(**units({"a.service": unit(age_s=100)}))
     memory = host.observe(running, age_s=0, latest=snapshot(running)).memory
-    host.slept_s = 86_400
+    host.slept_s = read_at_s
 
     def read(*_, **__):
         ended_s = ended_at_s and round(host.slept_s - ended_at_s)

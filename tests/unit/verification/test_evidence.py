@@ -9,11 +9,13 @@ from blackstart.hoststate.model import Container, Mount
 from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_fact
+from blackstart.model.races import ConfirmedRace, Race, RaceTest, SurvivedDelays
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, Deficiency, Details
 from blackstart.verification.evidence import MAX_BOOTS, Evidence, apply_evidence, running_items
+from blackstart.verification.races import race_findings
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import engines, unit, units
 from tests.unit.support.ending import Ending
@@ -292,3 +294,23 @@ def test_finding_that_is_no_longer_reported_is_closed_by_a_full_run_but_not_a_pa
 ):
     book = recorded(run(failure(check="declaration_is_needed")), run(whole=whole))
     assert bool(book.findings[0].closed) is is_closed
+
+
+LOST_RACE = ConfirmedRace(race=Race(consumer=A, provider="db", delay_s=45), fix="order them")
+
+
+@pytest.mark.parametrize(
+    ("result", "survivors"),
+    [
+        ({"survived": {"db": (B,)}}, {"db": (B,)}),
+        ({"confirmed": (LOST_RACE,)}, {}),
+        ({"unproven": ("db was not late",)}, {"db": (A,)}),
+    ],
+)
+def test_recorded_survivors_of_boot_races_are_replaced_only_by_a_test_with_a_result(
+    result, survivors
+):
+    test = RaceTest(host="nas", **result)
+    earlier = {"nas": SurvivedDelays(at=day(0), services={"db": (A,)})}
+    book = recorded(run(*race_findings(test), races={"nas": test}), survived=earlier)
+    assert book.survived["nas"].services == survivors

@@ -9,7 +9,7 @@ from blackstart.hoststate.model import LONGEST_BOOT_S, Container, HostState, Lis
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_fact
 from blackstart.verification import reboots
-from blackstart.verification.memory import GoodState, HostMemory, Snapshot
+from blackstart.verification.memory import GoodState, HostMemory, NeighbourReboot, Snapshot
 from blackstart.verification.previous_boot import Boot, PreviousBoot
 from blackstart.verification.reboots import UNREAD_FOR, HostObserver, boot_budget_s
 from tests.unit.hoststate.states import state
@@ -45,7 +45,7 @@ def snapshot(found=WELL, boot_id="old", age=timedelta(hours=2)):
 class Host:
     """The host, its reader and the clock. It is ``age_s`` into the boot ``new``."""
 
-    host, runner = "nas", None
+    host, runner, inventory = "nas", None, INVENTORY
 
     def __init__(self, monkeypatch):
         self.slept_s, self.previous, self.asked, self.reads = 0, PreviousBoot(), [], []
@@ -85,7 +85,7 @@ class Host:
 
     def observe(self, found, age_s=1000, good=(), latest=snapshot(), **options):  # noqa: B008
         self.state, self.age_s, self.lines = found, age_s, []
-        observer = HostObserver(INVENTORY, self, report=self.lines.append, **options)
+        observer = HostObserver(self.inventory, self, report=self.lines.append, **options)
         return observer.observe(HostMemory(latest=latest, good=good, services={A: NOW - SECOND}))
 
 
@@ -335,3 +335,29 @@ def test_unreadable_part_has_a_path_to_accept_only_if_it_stays_open_for_a_later_
     seen = host.observe(found, age_s=5000, latest=snapshot(before))
     assert [(result.verdict, result.path) for result in seen.findings] == [("unproven", path)]
     assert bool(seen.memory.good) is bool(path)
+
+
+@pytest.mark.parametrize(("rebooted", "waited_s"), [("app", 60), ("undeclared", BUDGET_S)])
+def test_service_lost_in_the_reboot_of_a_peer_is_awaited_for_the_boot_budget_of_that_peer(
+    host, rebooted, waited_s
+):
+    app = {"address": "127.0.0.9", "role": "host", "boot_budget": "60s"}
+    host.inventory = Inventory.model_validate(SITE | {"nodes": INVENTORY.nodes | {"app": app}})
+    good = GoodState(snapshot=current(), beside=NeighbourReboot(host=rebooted, at=NOW))
+    host.observe(STOPPED, good=[good], latest=current(), is_awaited=True)
+    assert host.slept_s == pytest.approx(waited_s)
+
+
+def test_reboot_passes_although_a_service_lost_in_the_reboot_of_a_peer_is_still_missing(host):
+    beside = NeighbourReboot(host="app", at=NOW - timedelta(hours=1))
+    good = GoodState(snapshot=snapshot(), judged_at=NOW, missing=(f"units/{A}",), beside=beside)
+    memory = host.observe(STOPPED, good=[good], latest=snapshot(STOPPED)).memory
+    assert (memory.boot.verdict, memory.good[0]) == ("pass", good)
+
+
+@pytest.mark.parametrize(("other", "is_named"), [("active", True), ("failed", False)])
+def test_reboot_summary_names_the_last_service_to_return_only_if_nothing_was_lost(
+    host, other, is_named
+):
+    found = state(**units({A: unit(age_s=990), B: unit(other)}, age_s=1000), ports=PORT)
+    assert ("10s into the boot" in host.observe(found).memory.boot.summary) is is_named
