@@ -7,12 +7,25 @@ import pytest
 from blackstart.hoststate.agent import accounts
 from blackstart.hoststate.agent.accounts import Credentials
 from blackstart.hoststate.agent.walk import count_files
+from tests.unit.hoststate.subjects.cases import case, lost, table, warning
 
 
 def test_admins_are_the_members_of_sudo_wheel_and_admin(tmp_path, monkeypatch):
     (tmp_path / "group").write_text("sudo:x:27:ann,bob\nadmin:x:9:\nmedia:x:5:cy\nwheel:x:1:dee\n")
     monkeypatch.setattr(accounts, "GROUPS", f"{tmp_path}/group")
     assert accounts.read_admins() == {"ann": "sudo", "bob": "sudo", "dee": "wheel"}
+
+
+ADMIN, NO_ADMIN = {"admins": {"pi": "sudo"}}, {"admins": {}}
+
+
+@table(
+    case("removed", ADMIN, NO_ADMIN, lost(fix="usermod -aG sudo pi", final=True)),
+    case("backup", ADMIN, NO_ADMIN, warning("no longer in the group sudo"), older=True),
+    case("moved to wheel", ADMIN, {"admins": {"pi": "wheel"}}),
+)
+def test_user_who_is_no_longer_an_administrator_is_a_regression_except_in_a_backup(row):
+    row.check()
 
 
 @pytest.mark.parametrize(

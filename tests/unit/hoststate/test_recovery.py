@@ -10,9 +10,9 @@ from blackstart.model.verdict import Verdict
 POLICY = Policy(deadline=300, hold_s=60, settle_s=30)
 
 
-def wait(timeline, **policy):
+def wait(timeline, start=0, **policy):
     """Return the samples and the result. ``timeline`` gives the fields of a sample at a time."""
-    samples, step = [], Read(0, 0)
+    samples, step = [], Read(start, start)
     while isinstance(step, Read):
         samples.append(Sample(step.at, step.at, has_retried=step.retries, **timeline(step.at)))
         step = next_step(samples, replace(POLICY, **policy))
@@ -68,7 +68,18 @@ def test_recovery_polling_ends_with_one_retry_at_a_timeout_that_depends_on_the_p
 
 def test_recovery_polling_interval_grows_from_3_to_15_seconds():
     reads = times(lambda _: {"problems": {"a": Status.MISSING}})
-    assert (reads[1], reads[-2] - reads[-3]) == (3, pytest.approx(15))
+    assert (reads[:4], reads[-2] - reads[-3]) == ([0, 3, 6, 9], pytest.approx(15))
+
+
+@pytest.mark.parametrize("status", Status)
+def test_recovery_polling_schedule_does_not_depend_on_the_origin_of_the_clock(status):
+    from_zero, shifted = (
+        times(
+            lambda _: {"problems": {"a": status}}, start=start, deadline=start + 300, warm_up_s=100
+        )
+        for start in (0, 5000)
+    )
+    assert [at - 5000 for at in shifted] == pytest.approx(from_zero)
 
 
 def test_recovery_wait_lasts_until_a_healthy_service_is_stable_even_if_another_failed_for_good():
@@ -88,6 +99,18 @@ def test_recovery_polling_is_not_extended_when_a_problem_recurs_after_the_deadli
 def test_service_that_never_stays_up_for_the_stability_period_is_reported_as_a_restart_loop():
     samples, result = wait(lambda now: {"ages": {"a": now % 45, "b": now}})
     assert (result, samples[-1].at) == (Done(("a",)), 330)
+
+
+@pytest.mark.parametrize(
+    ("ages", "is_loop"),
+    [((5, 15, 25), False), ((5, 13, 21), False), ((5, 5, 15), False), ((5, 5, 5), True)],
+    ids=["steady", "rounded ages", "one restart", "two restarts"],
+)
+def test_young_service_is_in_a_restart_loop_only_if_its_start_time_moved_twice(ages, is_loop):
+    samples = [
+        Sample(at, at, ages={"a": age_s}) for at, age_s in zip((300, 310, 320), ages, strict=True)
+    ]
+    assert (next_step(samples, POLICY) == Done(("a",))) is is_loop
 
 
 def test_stability_period_starts_again_for_a_service_that_restarts_once_after_the_deadline():

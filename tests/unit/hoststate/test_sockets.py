@@ -74,3 +74,12 @@ def test_socket_that_becomes_root_only_after_an_upgrade_is_a_warning_not_a_regre
 @pytest.mark.parametrize("clients", [(), ("group docker",)])
 def test_restricted_socket_with_unchanged_permissions_is_not_a_regression(clients):
     assert compare(open_to(*clients), open_to(*clients)).lost == ()
+
+
+def test_restricted_socket_is_a_regression_if_packages_and_other_sockets_are_unchanged():
+    public, private = (UnixSocket(owner="a.service", clients=own) for own in (("everyone",), ()))
+    before, after = (
+        state(sockets={"/run/a": public, "/run/b": second}, packages=Packages(versions={"a": "1"}))
+        for second in (public, private)
+    )
+    assert [loss.subject for loss in compare(before, after).lost] == ["/run/b"]

@@ -3,12 +3,13 @@
 from dataclasses import replace
 from datetime import date
 from fnmatch import fnmatchcase
+from functools import partial
 
 import pytest
 
 from blackstart.drill.undeclared import compared_guests
 from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.compare import compare
+from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.guests.commands import run_inside
 from blackstart.hoststate.guests.compare import compared_ids
 from blackstart.hoststate.guests.model import Activity, Event, Screen
@@ -165,6 +166,31 @@ def test_failed_unit_in_a_guest_is_ignored_if_the_unit_or_the_guest_is_allowlist
     assert (not result.losses) is is_tolerated
 
 
+@pytest.mark.parametrize(
+    ("path", "covered"),
+    [
+        ("undeclared/pve/101", ["stopped", "not booted", "failed unit"]),
+        ("undeclared/pve/101/inside", ["not booted", "failed unit"]),
+        ("guests/files/status", ["stopped"]),
+        ("guests/files/booted", ["not booted"]),
+    ],
+)
+def test_legacy_allowlist_path_of_a_guest_covers_only_the_failures_that_it_names(path, covered):
+    declared = partial(vm, declared_as="files")
+    before = node(declared(), inside=SERVING)
+    failures = {
+        "stopped": rebooted(declared(status="stopped")),
+        "not booted": rebooted(declared(BIOS, screen=Screen(line="grub rescue>"))),
+        "failed unit": rebooted(declared(), inside=BROKEN),
+    }
+    tolerate = [Tolerance(path=path, reason="retired", until=date.max)]
+    assert covered == [
+        name
+        for name, after in failures.items()
+        if not assess("pve", before, after, tolerate=tolerate).losses
+    ]
+
+
 def test_regression_is_detected_in_a_container_without_systemd_or_python():
     gaps = {"units": unknown_fact("", NO_SYSTEMD), "answers": unknown_fact("", NO_PYTHON)}
     serving, broken = (inside.model_copy(update=gaps) for inside in (SERVING, BROKEN))
@@ -207,3 +233,9 @@ def test_summary_lists_guests_first_and_subtracts_a_guest_with_several_regressio
     )
     came_back = assess("pve", before, after).coverage.came_back
     assert [*came_back.items()] == [("guest", 1), ("unit", 1), ("port", 0)]
+
+
+def test_deliberately_stopped_guest_is_not_counted_as_recovered():
+    after = rebooted(vm(status="stopped", event=STOP))
+    result = assess("pve", node(vm()), after, Rules(allows_stops=True))
+    assert (result.losses, result.coverage.came_back) == ((), {"guest": 0})

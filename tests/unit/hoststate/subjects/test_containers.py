@@ -241,3 +241,17 @@ def test_missing_container_suggests_a_lost_docker_root_only_if_all_others_are_go
     before = state(**docker, containers=others | {"web": container(restart="always")})
     (loss,) = compare(before, state(**docker, containers=others)).lost
     assert loss.fix.startswith("docker ps" if has_others else "docker info")
+
+
+DOCKER, NO_DOCKER = (
+    NONE | units({"docker.service": unit(active)}) for active in ("active", "inactive")
+)
+
+
+@table(
+    case("restart policy", web(restart="always"), DOCKER, lost(final=True)),
+    case("created by a script", web(restart="no"), DOCKER, lost(final=False, fix="docker ps -a")),
+    case("Docker is stopped", web(restart="always"), NO_DOCKER, lost("is stopped", final=False)),
+)
+def test_missing_container_is_awaited_unless_docker_runs_and_should_have_started_it(row):
+    row.check()

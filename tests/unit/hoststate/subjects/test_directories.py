@@ -188,6 +188,8 @@ SMALL = {"sqlite": {"a.db": 1}}
     case("same database", sqlite(9), left_for(**SMALL), lost("it now uses /srv/new")),
     case("another argument", ARGUMENT, left_for(role="option /srv/new"), lost("uses /srv/new")),
     case("web root moved", WEB_ROOT, web_root_moved(9)),
+    case("web root moved with its only file", has(1, role="web root /srv/app"), web_root_moved(1)),
+    case("web root moved and grew", WEB_ROOT, web_root_moved(10)),
     case("web root moved without its files", WEB_ROOT, web_root_moved(1), lost("has nothing")),
     case("old path still in use", sqlite(9), left_for(False, **SMALL)),
     case("other owner", sqlite(9), left_for(owner="b.service", **SMALL)),
@@ -329,6 +331,13 @@ BENEATH = "it started before /srv was mounted...order app.service after...After=
         "backup on another file system", has(file_system="xfs"), has(file_system="zfs"), older=True
     ),
     case("file system unknown now", has(file_system="xfs"), has()),
+    case(
+        "share whose name extends the old one",
+        has(file_system="cifs //nas/Photos"),
+        has(file_system="cifs //nas/Photos 2"),
+        lost("instead of cifs //nas/Photos"),
+    ),
+    case("UUID unknown now", has(file_system="xfs UUID=1"), has(file_system="xfs")),
 )
 def test_path_that_a_service_cannot_access_or_sees_with_other_content_is_a_regression(row):
     row.check()
@@ -367,6 +376,19 @@ def postgres(path, owner="app.service", **fields):
     case("database of another owner", has(9) | postgres("/srv", "b.service"), has(), lost()),
     case("database skipped", has(9) | postgres("/srv", skipped="x"), has(), lost()),
     case("database unreadable", has(9) | postgres("/srv", failed="x"), has(), lost()),
+    case(
+        "share that an earlier version counted as local",
+        has(60, file_system="fuse.rclone"),
+        has(2, file_system="fuse.rclone", is_remote=True),
+        uncompared("counted its files differently"),
+    ),
+    case("share in both states", has(60, is_remote=True), has(2, is_remote=True), lost()),
+    case(
+        "moved to an empty share",
+        has(60, file_system="xfs"),
+        has(path="/nas", file_system="nfs", is_remote=True),
+        lost("it now uses /nas"),
+    ),
 )
 def test_directory_is_compared_once_and_only_if_it_was_read_both_before_and_after(row):
     row.check()

@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.hoststate.agent.containers import _describe
 from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import Container, EngineContainer, Listener, Ports
+from blackstart.hoststate.model import Container, EngineContainer, Interface, Listener, Ports
 from blackstart.hoststate.subjects.firewall_engines import is_docker_rule
 from blackstart.hoststate.subjects.firewall_rules import parse_firewall
 from tests.unit.hoststate.fake_host import BRIDGE, Program
@@ -29,8 +29,7 @@ def podman(engines, forwarding, *lines, **parts):
         engines=engines,
         podman=dict.fromkeys(engines, ""),
         sysctls={"net/ipv4/ip_forward": forwarding},
-        **rules(*lines, table="nat"),
-        **parts,
+        **rules(*lines, table="nat") | parts,
     )
 
 
@@ -47,7 +46,9 @@ def test_docker_firewall_rule_is_expected_only_while_its_container_runs(rule):
 
 
 def test_missing_user_firewall_rule_is_a_regression_even_if_it_resembles_a_docker_rule():
-    assert lost_parts(raw(wiki(), LOOPBACK.replace("3000", "3001")), raw({})) == ["firewall"]
+    (loss,) = compare(raw(wiki(), LOOPBACK.replace("3000", "3001")), raw({})).lost
+    assert loss.part == "firewall"
+    assert "docker" not in loss.fix
 
 
 def test_new_user_rule_in_the_raw_table_is_a_warning_even_if_it_resembles_a_docker_rule():
@@ -98,6 +99,16 @@ def test_podman_nat_and_forwarding_are_expected_only_for_rootful_containers(engi
     assert lost_parts(podman(engines, "1", NETAVARK), podman(engines, "0")) == parts
 
 
+@pytest.mark.parametrize(
+    ("listed", "parts"),
+    [({"podman": {"wiki": ""}}, ["firewall"]), ({"podman": {}}, []), ({}, ["firewall"])],
+    ids=["running", "none", "unknown"],
+)
+def test_podman_nat_is_expected_on_a_host_without_python_unless_no_container_runs(listed, parts):
+    before = state(**rules(NETAVARK, table="nat"), **listed)
+    assert lost_parts(before, state(**rules(table="nat"), **listed)) == parts
+
+
 def test_disabled_ip_forwarding_on_a_wireguard_host_is_reported_even_without_podman_containers():
     vpn = {"wireguard": {"peer": "wg0"}}
     assert lost_parts(podman({}, "1", NETAVARK, **vpn), podman({}, "0", **vpn)) == ["sysctls"]
@@ -106,6 +117,15 @@ def test_disabled_ip_forwarding_on_a_wireguard_host_is_reported_even_without_pod
 def test_disabled_ip_forwarding_on_a_router_is_reported_even_without_podman_containers():
     own = "-A POSTROUTING -o eth0 -j MASQUERADE"
     assert lost_parts(podman({}, "1", NETAVARK, own), podman({}, "0", own)) == ["sysctls"]
+
+
+@pytest.mark.parametrize(("second", "parts"), [("eth1", ["sysctls"]), ("lo", [])])
+def test_disabled_ip_forwarding_on_an_idle_podman_host_is_reported_if_it_has_two_nics(
+    second, parts
+):
+    addresses = {"192.0.2.10/24": Interface(name="eth0"), "10.0.0.1/24": Interface(name=second)}
+    before = podman({}, "1", NETAVARK, addresses=addresses)
+    assert lost_parts(before, podman({}, "0", addresses=addresses)) == parts
 
 
 @pytest.mark.parametrize(

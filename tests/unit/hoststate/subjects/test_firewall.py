@@ -206,6 +206,12 @@ def nat_of(*programs):
         nat_of(),
         lost(fix="nft list ruleset; iptables-save", external=True),
     ),
+    case(
+        "Tailscale beside an idle Podman",
+        nat_of("Podman", "Tailscale"),
+        nat_of() | {"podman": {}},
+        lost(subject="Tailscale"),
+    ),
     case("new program", nat_of(), nat_of("Docker")),
     case("forward rule", rules(FORWARD), rules(), lost("the firewall rule...is missing")),
     case("at a boot", rules(FORWARD), rules(), lost("restores it at boot"), rebooted=True),

@@ -49,6 +49,19 @@ Id=app.service\nLoadState=loaded\nActiveState=active\nSubState=running
 ActiveEnterTimestamp=Tue {started} UTC\nActiveEnterTimestampMonotonic=20000000"""
     units = _parse_units(tuple(text.splitlines()))
     assert (units.age_s, units.units["app.service"].age_s) == (146, 130)
+    assert units.units["app.service"].ended_s is None
+
+
+def test_service_that_has_just_started_has_no_uptime_even_after_a_suspend():
+    text = f"""Now={NOON}\nTicks=999000\nSystemState=running
+
+Id=app.service\nLoadState=loaded\nActiveState=active\nSubState=running
+ActiveEnterTimestamp=Tue 2030-01-01 12:00:00 UTC\nActiveEnterTimestampMonotonic=20000000"""
+    assert _parse_units(tuple(text.splitlines())).units["app.service"].age_s == 0
+
+
+def test_unit_whose_start_time_is_in_the_future_counts_as_just_started():
+    assert compare(STABLE, host("2", 20, age_s=-3600)).ages == {"units/app.service": 0}
 
 
 @pytest.mark.parametrize(
@@ -252,3 +265,18 @@ def test_minimum_uptime_is_required_only_of_running_service_containers(fields, o
         containers=container_host("1", 900).containers.value, **engines(app={"one_off": one_off})
     )
     assert compare(before, container_host("2", 20, **fields)).ages == ages
+
+
+@pytest.mark.parametrize(
+    ("restarts", "age_s", "is_exempt"), [(2, 50, True), (1, 50, False), (2, 150, False)]
+)
+def test_service_that_restarted_regularly_before_is_exempt_from_the_minimum_uptime(
+    restarts, age_s, is_exempt
+):
+    before = host("1", 350, restarts=restarts, age_s=age_s)
+    assert (not compare(before, host("2", 20, age_s=5)).ages) is is_exempt
+
+
+def test_minimum_uptime_is_required_of_the_services_of_a_lingering_user():
+    running = state(user_units={"media": host("1", 20, age_s=5).units.value})
+    assert compare(running, running).ages == {"user_units/media/app.service": 5}

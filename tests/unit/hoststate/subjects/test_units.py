@@ -2,7 +2,15 @@
 
 import pytest
 
-from blackstart.hoststate.model import LONGEST_BOOT_S, LOOP, Container, Packages, Unit, Units
+from blackstart.hoststate.model import (
+    LONGEST_BOOT_S,
+    LOOP,
+    YOUNG_S,
+    Container,
+    Packages,
+    Unit,
+    Units,
+)
 from blackstart.hoststate.subject import Unknown
 from blackstart.hoststate.subjects.owners import may_be_stopped
 from blackstart.hoststate.subjects.units import UNITS, USER_UNITS, should_stay_active
@@ -156,26 +164,37 @@ def packages(*names):
 
 TIMER = {"a.timer": unit(sub="waiting", triggers=("a.service",))}
 SOCKET = {"a.socket": unit(sub="listening", triggers=("a.service",))}
+CHILD = app(wanted_by=("b.service",))
 ONESHOT = app(sub="exited")
 STATUS = "systemctl status -- a.service"
 RETIRED = note("retired or are now skipped: a.service")
 
 
 @table(
-    case("stopped", app(), stopped(), lost("a.service no longer runs", fix=STATUS, final=False)),
+    case(
+        "stopped",
+        app(),
+        stopped(),
+        lost("a.service no longer runs", fix=STATUS, final=False, fix_is_preventive=False),
+    ),
     case("removed", app(), units(), lost("no longer runs")),
     case("stopped before", stopped(), stopped()),
     case("on demand", app(file="static"), stopped()),
     case("waits for its socket", app(others=SOCKET), stopped(others=SOCKET)),
     case("looped before", app(restarts=LOOP, age_s=1), stopped()),
     case("session", units({"user@1.service": unit()}), units()),
-    case("invalid", app(), stopped(is_invalid=True), lost("rejects its unit file")),
+    case("invalid", app(), stopped(is_invalid=True), lost("rejects its unit file", final=True)),
     case("skipped", app(), stopped(skipped=True), lost("in its unit file is not met")),
     case(
         "disabled",
         app(),
         stopped(file="disabled"),
-        lost("is disabled", fix="systemctl enable --now -- a.service", final=True),
+        lost(
+            "is disabled",
+            fix="systemctl enable --now -- a.service",
+            final=True,
+            fix_is_preventive=True,
+        ),
     ),
     case("masked", app(), stopped(file="masked"), lost(fix="systemctl unmask -- a.service")),
     case("no [Install]", app(file="static", local=True), units(), lost("no [Install] section")),
@@ -186,6 +205,18 @@ RETIRED = note("retired or are now skipped: a.service")
         app(file="static", local=True, wanted_by=("a.target",)),
         units(),
         lost("no longer runs"),
+    ),
+    case(
+        "disabled parent is stopped",
+        CHILD,
+        stopped(others={"b.service": unit("inactive", file="disabled")}),
+        lost(fix="systemctl enable --now -- b.service"),
+    ),
+    case(
+        "disabled parent runs",
+        CHILD,
+        stopped(others={"b.service": unit(file="disabled")}),
+        lost(fix=STATUS),
     ),
     case("oneshot not run", ONESHOT, stopped(), lost("no longer runs")),
     case("oneshot not loaded", ONESHOT, units(installed=("a.service",)), lost()),
@@ -270,6 +301,9 @@ RESTARTED = pending("has just been restarted by systemd")
         pending("is still activating"),
     ),
     case("loop", app(), app(restarts=LOOP, age_s=1), LOOPS),
+    case("loop, almost stable", app(), app(restarts=LOOP, age_s=YOUNG_S - 1), LOOPS),
+    case("loop has ended", app(), app(restarts=LOOP, age_s=YOUNG_S)),
+    case("loop, starting again", app(), app("activating", restarts=LOOP), LOOPS),
     case("long loop", app(), app("activating", restarts=LOOP + 1), LOOPS),
     case("few restarts", app(), app(restarts=LOOP - 1, age_s=1), RESTARTED),
     case("one restart", app(), app(restarts=1, age_s=1), RESTARTED),
@@ -296,7 +330,7 @@ def of_users(**by_user):
         "no lingering",
         of_users(ann=app(), bob=app()),
         of_users(bob=FAILED),
-        lost("user ann no longer run", fix="loginctl enable-linger ann"),
+        lost("user ann no longer run", fix="loginctl enable-linger ann", fix_is_preventive=True),
         lost(
             "has failed (a unit of the user bob)",
             subject="bob/a.service",
