@@ -99,6 +99,11 @@ def test_failed_unit_report_shows_its_closed_port_the_allowlist_expiry_date_and_
     assert loss.evidence[2:-1] == tuple(f"log: {it}" for it in log[3:])
 
 
+def test_failed_unit_report_with_a_single_consequence_mentions_no_further_ones():
+    (loss,) = assessed(WELL, BROKEN, entry("hosts/nas/ports/81")).losses
+    assert loss.reason == Ending("as a result, port 80/tcp (a) no longer listens")
+
+
 def test_allowlisting_a_unit_does_not_hide_the_failure_of_a_dependent_unit():
     both = {"a.service": unit(), "b.service": unit(requires=("a.service",))}
     result = assessed(state(**units(both)), state(**units()), entry("hosts/nas/units/a.service"))
@@ -144,6 +149,7 @@ def test_unreadable_host_state_is_retried_unless_it_was_the_baseline_read_that_f
     (found,) = compare(before, after).unread
     assert (found.text, found.final) == (Ending(text), final)
     assert found.subject == ("80" if found.part == "unread" else "")
+    assert bool(assessed(before, after).awaited) is not final
 
 
 def test_unreadable_parts_of_the_host_state_are_grouped_by_their_error():

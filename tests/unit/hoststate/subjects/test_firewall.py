@@ -150,6 +150,13 @@ def blocked_on(name, **fields):
     case(
         "one network", rules(), rules(OTHER, drop("-s 10.9.0.0/16")), lost("/16 -j DROP`..."), NEW
     ),
+    case(
+        "beside a rule for another network",
+        rules(),
+        rules(drop("-s 10.9.0.0/16 -p udp"), HTTP),
+        lost("--dport 80 -j DROP`...is new"),
+        NEW,
+    ),
     case("one ban", rules(), rules(drop("-s 192.0.2.1/32"))),
     case("one ban lifted", rules(drop("-s 192.0.2.1/32", "FORWARD")), rules(), GONE),
     case("other port", rules(), rules(OTHER), NEW),

@@ -2,9 +2,11 @@
 
 import pytest
 
+from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.subjects.mounts import MOUNTS
-from tests.unit.hoststate.subjects.cases import case, lost, parse, table, warning
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import case, lost, parse, table, unit, units, warning
 
 NONE = {"mounts": {}}
 
@@ -62,3 +64,10 @@ ANOTHER = lost("/srv was ..., and is now ...")
 )
 def test_mount_that_disappears_becomes_read_only_or_changes_source_is_a_regression(row):
     row.check()
+
+
+@pytest.mark.parametrize(("active", "new"), [("srv.mount", "/mnt"), ("mnt.mount", "/srv")])
+def test_mount_absent_from_the_baseline_is_reported_as_new_unless_its_unit_was_active(active, new):
+    before = state(**NONE, **units({active: unit(sub="mounted")}))
+    changes = compare(before, state(**mounted(path="/mnt", beside=mounted())))
+    assert [problem.subject for problem in changes.warnings] == [new]

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from blackstart.hoststate.model import Interface
+from blackstart.hoststate.model import Firewall, Interface
 from blackstart.hoststate.subjects.addresses import ADDRESSES, IPV6_DEFAULT, ROUTES
 from blackstart.hoststate.subjects.kernel_settings import SYSCTLS, WIREGUARD
 from tests.unit.hoststate.subjects.cases import case, counted, lost, parse, table, warning
@@ -168,6 +168,13 @@ PROXY, ALL6 = "net/ipv4/conf/eth0/proxy_arp", "net/ipv6/conf/all/forwarding"
         lost(subject="net.ipv4.conf.eth0.proxy_arp"),
     ),
     case("IPv6", sysctls("1", ALL6), sysctls("0", ALL6), lost()),
+    case(
+        "idle Podman explains only forwarding",
+        sysctls("1", FORWARD, PROXY) | {"firewall": Firewall(nat_of=("Podman",))},
+        sysctls("0", FORWARD, PROXY) | {"podman": {}},
+        lost(subject="net.ipv4.conf.eth0.proxy_arp"),
+        warning(subject="net.ipv4.ip_forward"),
+    ),
 )
 def test_sysctl_that_reverts_to_its_default_is_reported_as_a_single_regression(row):
     row.check()

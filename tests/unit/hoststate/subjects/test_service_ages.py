@@ -52,8 +52,9 @@ ActiveEnterTimestamp=Tue {started} UTC\nActiveEnterTimestampMonotonic=20000000""
     assert units.units["app.service"].ended_s is None
 
 
-def test_service_that_has_just_started_has_no_uptime_even_after_a_suspend():
-    text = f"""Now={NOON}\nTicks=999000\nSystemState=running
+@pytest.mark.parametrize("ticks", [999_000, 1_700], ids=["after a suspend", "during the read"])
+def test_service_that_has_just_started_has_an_uptime_of_zero(ticks):
+    text = f"""Now={NOON}\nTicks={ticks}\nSystemState=running
 
 Id=app.service\nLoadState=loaded\nActiveState=active\nSubState=running
 ActiveEnterTimestamp=Tue 2030-01-01 12:00:00 UTC\nActiveEnterTimestampMonotonic=20000000"""
