@@ -103,6 +103,7 @@ def with_mount(kind):
             {"text": Ending("read in the twin: exit 1"), "pending": True, "lack": NOT_COMPARED},
         ),
         ({"mounts": None}, {}, {"text": Ending("read on the host: exit 1"), "pending": False}),
+        ({}, {"mounts": None}, {"item": "mounts", "path": "hosts/nas/mounts"}),
         ({"workloads": {}}, {"workloads": None}, {"lack": NO_PEERS, "pending": False}),
         ({"workloads": None}, {"workloads": {}}, {"lack": NOT_COMPARED}),
     ],

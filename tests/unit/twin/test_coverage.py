@@ -150,3 +150,8 @@ def test_loss_of_a_guest_is_tolerated_through_the_expiry_date_and_then_reported_
     reported, _ = split_tolerated([NOT_STARTED], states.baseline(node(VM), tolerate=[entry]))
     expected = ["it does not start (tolerated until 2030-01-01)"] if is_expired else []
     assert [*map(describe, reported)] == expected
+
+
+def test_evidence_of_a_loss_in_a_container_suggests_tolerating_it_under_the_hypervisor():
+    (reported,) = hypervisor_trial(loss_in_container()).losses
+    assert reported.evidence[-1].endswith("'hosts/nas/guests/web/units/cron.service'")

@@ -9,7 +9,7 @@ import pytest
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import Interface, Mount
 from blackstart.model.finding import Breaks, Severity
-from blackstart.twin.findings import describe, evidence_of, findings, summary
+from blackstart.twin.findings import FindingFactory, describe, evidence_of, findings, summary
 from blackstart.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -197,3 +197,9 @@ def test_finding_of_a_twin_names_the_date_on_which_its_tolerance_expired():
     twin = states.snapshot(units=states.UNITS | {"cron.service": states.FAILED})
     (loss,), _ = states.baseline(tolerate=[entry]).compare(twin)
     assert results(loss)[0].problem == Ending("cron.service...(tolerated until 2020-01-01)")
+
+
+def test_modified_twin_passes_only_its_own_checks_that_were_compared_without_a_loss():
+    claims = dict.fromkeys((UNITS, PORTS, GUESTS), "claim")
+    report = FindingFactory(trial(FAILED, compared={BOOTS, UNITS, PORTS}), claims)
+    assert [(found.check, found.verdict) for found in report.passes()] == [(PORTS, "pass")]

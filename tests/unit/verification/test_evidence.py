@@ -160,8 +160,8 @@ def test_failed_check_of_a_pending_package_upgrade_is_recorded_as_a_warning():
     assert severities == [Severity.WARNING, Severity.CRITICAL, Severity.CRITICAL]
 
 
-def hidden_by(*entries, first, second):
-    book = recorded(run(first), run(second, accept=entries), run(second, accept=entries))
+def hidden_by(*entries, first, second, repeats=2):
+    book = recorded(run(first), *[run(second, accept=entries)] * repeats)
     return [it.results[0] for it in book.open_findings if it.claim == NEWLY_HIDDEN]
 
 
@@ -185,8 +185,9 @@ def hidden_by(*entries, first, second):
 def test_accepting_a_whole_check_warns_when_that_hides_a_new_failure(
     entries, first, second, hidden
 ):
-    found = hidden_by(*entries, first=first, second=second)
-    assert [it.problem.rpartition(" ")[2] for it in found] == hidden
+    for repeats in (1, 2):
+        found = hidden_by(*entries, first=first, second=second, repeats=repeats)
+        assert [it.problem.rpartition(" ")[2] for it in found] == hidden
 
 
 @pytest.mark.parametrize(("items", "fix"), [((B,), Ending("each `item:`")), ((), "own fix")])

@@ -1,6 +1,7 @@
 """The other hosts of a site are compared when one reboots."""
 
 import json
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -11,12 +12,14 @@ from blackstart.verification.memory import (
     PLAN_LASTS,
     GoodState,
     HostMemory,
+    NeighbourReboot,
     PlannedReboot,
     Snapshot,
 )
 from blackstart.verification.neighbours import Neighbourhood
-from blackstart.verification.observation import ObservationRequest
+from blackstart.verification.observation import HostObservation, ObservationRequest
 from blackstart.verification.previous_boot import PreviousBoot
+from tests.unit.support.ending import Ending
 from tests.unit.verification.home import PHOTOS
 from tests.unit.verification.test_evidence import boot, day
 
@@ -223,3 +226,23 @@ def test_earlier_state_of_a_peer_is_kept_while_a_host_is_about_to_reboot_recentl
     app = HostMemory(pinned=read_at(day(0)), latest=read_at(day(1)))
     hosts = neighbourhood(unreachable, app=app, nas=HostMemory(latest=read_at(day(0)), **nas))
     assert hosts.prepare("app").pinned == (app.pinned if is_pinned else None)
+
+
+@pytest.mark.parametrize(("stored", "expected"), [("nas", ["nas"]), ("other", ["other", "nas"])])
+def test_peer_gets_exactly_one_baseline_for_each_reboot_of_another_host(stored, expected):
+    good = GoodState(snapshot=read_at(day(1)), beside=NeighbourReboot(host=stored, at=boot().at))
+    hosts = neighbourhood(
+        app=HostMemory(latest=read_at(day(1)), good=[good]), nas=HostMemory(boot=boot())
+    )
+    assert [kept.beside.host for kept in hosts.prepare("app").good] == expected
+
+
+def test_reboot_lists_peers_without_a_login_or_a_current_state_as_not_compared():
+    seen = {"nas": HostObservation(state=HostState(), memory=HostMemory(boot=boot()))}
+    hosts = neighbourhood(app=HostMemory(latest=read_at(day(1))))
+    hosts = replace(hosts, rebooted=seen, without_login=["router"])
+    peers = hosts.complete("nas", seen).memory.boot.neighbours
+    assert {name: coverage.not_compared for name, coverage in peers.items()} == {
+        "router": (Ending("no ssh login"),),
+        "app": (Ending("could not be read now"),),
+    }

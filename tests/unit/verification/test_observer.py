@@ -138,6 +138,7 @@ def test_service_still_down_since_an_earlier_reboot_is_reported_as_failed_withou
     seen = host.observe(host_state("activating", "failed"), 0, [good], snapshot(boot_id="new"))
     assert [(it.verdict, it.items) for it in seen.findings] == [("fail", (A,))]
     assert (host.slept_s, host.asked, seen.memory.boot, seen.memory.good) == (0, [], None, (good,))
+    assert host.reads.count(True) == 1, "refused requests are repeated once, to notice a repair"
 
 
 @pytest.mark.parametrize(("is_awaited", "severity"), [(True, "critical"), (False, "warning")])
@@ -211,6 +212,7 @@ def test_stopped_service_is_only_a_warning_if_the_owner_stopped_it_before_the_re
             "1 of 2 units and 0 of 1 port came back...",
         ),
         (snapshot(), UNREAD, "unproven", "2 units came back; the listening ports could not..."),
+        (snapshot(), host_state("failed", "failed"), "fail", f"lost: {A}, {B} (observed..."),
         (snapshot(HostState()), WELL, "unproven", "nothing was compared..."),
         (
             snapshot(state(**units())),

@@ -127,6 +127,9 @@ def test_unresolved_failure_from_an_earlier_run_is_reported_once_even_if_the_che
 def test_unreverted_fault_is_found_from_another_inventory_with_the_same_ssh_host(
     home, changes, inventory, count
 ):
+    for folder in ("scenarios", "faults"):
+        Path(folder).mkdir()
+    Path("faults/broken.py").write_text("raise ValueError('must not hide the open fault')")
     Path("other.yaml").write_text(json.dumps(SITE | changes))
     journal = write(
         home.path / "a", ("drill.begin", {"site": "rack", "inventory": inventory}), planned()

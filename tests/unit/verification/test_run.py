@@ -59,7 +59,7 @@ def verify(home, **options):
         (REBOOTED, {"with_twin": "", "after": True}),
         ({"before": "upgrade", "upgrade_stage": BEFORE}, {"then": Ending("--after upgrade...")}),
         ({"after": "upgrade", "upgrade_stage": AFTER}, {"with_twin": Ending("--after upgrade...")}),
-        ({"tries_change": True}, {"then": Ending("apply the change...")}),
+        ({"tries_change": True}, {"then": Ending("apply the change...blackstart verify...")}),
     ],
 )
 def test_follow_up_commands_suggested_by_verify_depend_on_its_command_line_options(
@@ -360,3 +360,19 @@ def test_report_lists_once_what_a_twin_did_not_compare_before_or_after_an_upgrad
     twin = stage("smbd: idle") | {"upgrade": stage("smbd: idle", "nmbd: UDP")}
     twins = Twins(document={"twins": {"nas": twin}})
     assert verify(home, boot_twins=lambda *_: twins, everything=everything).report.twins == expected
+
+
+@pytest.mark.parametrize(
+    ("check", "path", "is_offered"),
+    [
+        (CAME_BACK, "hosts/nas/ports", True),
+        (CAME_BACK, None, False),
+        ("twin_boots", "hosts/nas/ports", False),
+    ],
+)
+def test_accept_option_is_suggested_only_for_a_named_item_of_a_real_reboot(
+    home, check, path, is_offered
+):
+    home.more = [finding(check, Verdict.UNPROVEN, "unreadable", path=path)]
+    (notes,) = (found.notes for found in verify(home).report.findings if found.check == check)
+    assert notes == ((Ending(f"blackstart verify...--accept {path}"),) if is_offered else ())
