@@ -223,7 +223,8 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of the whole ``verify`` command."""
     yield "The last two columns show the CPU time of two alternatives in the same run:"
     yield "`pytest checks` with one test per target, and one `ssh HOST sh` per host, which runs no"
-    yield "checks. The figures include the reading of each host's state without its requests.\n"
+    yield "checks. The figures include the reading of each host's state without its requests."
+    yield "All hosts run on the measuring computer, which raises its load and the elapsed time.\n"
     yield "| site | hosts | guests | CPU time | elapsed | memory | `pytest checks` | ssh |"
     yield "|---" * 8 + "|"
     figures = {"processor_s": "{:.1f} s", "elapsed_s": "{:.0f} s", "memory_mib": "{:.0f} MiB"}
