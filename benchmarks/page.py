@@ -35,7 +35,6 @@ Each heading ends with the benchmark's NAME. Where possible, figures are ratios 
 they do not depend on the computer's speed. [`results/`](results/) has the full data of both pages,
 and a run also prints whether it meets its goal. Figures from before 2026-12-29 predate version
 0.4.0, which reads more of each host."""
-LAST_TWIN_RUN_OF_0_3 = "2026-12-29"
 
 Sections = dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]]
 """The title and the formatter of each benchmark on a page."""
@@ -315,7 +314,6 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
             f"{what}, at most {most} (measured: {figure:.4g})", figure <= most, "see the table"
         )
     yield from twin_command(result["command"], 2 * floor["seconds"])
-    yield from twin_caveat(result)
 
 
 def twin_summary(result: dict[str, Any]) -> Iterator[str]:
@@ -323,13 +321,6 @@ def twin_summary(result: dict[str, Any]) -> Iterator[str]:
     seconds, floor_s = result["command"]["seconds"], 2 * result["rows"]["floor"]["seconds"]
     yield f"`verify --twin` [takes {seconds:.0f} s](../benchmarks/README.md#the-whole-command) for"
     yield f"the demo host, and two local boots take {floor_s:.0f} s ({result['emulator']})."
-    yield from twin_caveat(result)
-
-
-def twin_caveat(result: dict[str, Any]) -> Iterator[str]:
-    """Warn if a twin was measured with an earlier release."""
-    if result["day"] <= LAST_TWIN_RUN_OF_0_3:
-        yield "These figures predate version 0.4.0, which reads more of each host."
 
 
 TWIN_STAGES = {
@@ -395,7 +386,6 @@ def sibling(result: dict[str, Any]) -> Iterator[str]:
     yield f"with a round trip of 1 ms; {result['emulator']}. Its own sshd answered after {remote} s"
     yield f"in a twin, and after {local} s when QEMU opened a local copy"
     yield f"(medians; rounds: {result['rounds']})."
-    yield from twin_caveat(result)
     what = f"at most 1.3 times the local boot (measured: {remote / local:.2f})"
     yield goal(what, remote <= 1.3 * local, "see above")
 

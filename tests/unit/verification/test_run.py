@@ -337,7 +337,9 @@ def test_verify_json_has_the_exact_start_time_and_the_result_time_in_whole_secon
     ("options", "clients"),
     [(REBOOT, ("app on pi uses port 6379",)), (REBOOTED, ()), ({"before": "cold-start"}, ())],
 )
-def test_clients_of_a_host_are_listed_only_before_a_reboot_of_that_host(home, options, clients):
+def test_verify_report_lists_the_clients_of_a_host_only_if_its_reboot_is_planned(
+    home, options, clients
+):
     home.declare(nodes={"nas": {"address": "192.0.2.8", "role": "host"}})
     home.add_neighbour("pi").state = lambda: client(6379, "192.0.2.8")
     found = verify(home, **options)
