@@ -1,4 +1,4 @@
-"""A plugin for pytest-xdist workers that sends one report for a passed test instead of five.
+"""Make pytest-xdist workers report only the call phase of a passed test.
 
 For a typical unit test, the messages to the controller cost more than the test itself.
 """

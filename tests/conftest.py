@@ -148,7 +148,7 @@ def _each_file(request: pytest.FixtureRequest) -> Iterator[None]:
     secrets = set(redaction._known)
     # A command that is invoked without its group, and fails to parse, leaves its options behind.
     with pytest.MonkeyPatch.context() as patched, repeating_options():
-        # Probes would unfreeze all collected tests, and each garbage collection would scan them.
+        # ProbeRunner.stop() calls this, after which the garbage collector rescans every test item.
         patched.setattr(gc, "unfreeze", lambda: None)
         # Each host of a .look file is a tree of files that lives for milliseconds.
         if fast_disk.MEMORY and request.path.parent.name in {"looks", "sites"}:

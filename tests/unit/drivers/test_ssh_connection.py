@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from unittest import TestCase
 
 import pytest
 from paramiko import SSHException, Transport
@@ -246,17 +247,15 @@ def hang_up(listener: socket.socket) -> None:
     listener.accept()[0].close()
 
 
-def test_paramiko_prints_no_tracebacks_of_its_own(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_paramiko_prints_no_tracebacks_of_its_own(tmp_path: Path) -> None:
     """A person would read them as ours; pytest shows what loggers say beside a failed check."""
     known_hosts = tmp_path / "known_hosts"
     known_hosts.touch()
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
         threading.Thread(target=hang_up, args=(listener,), daemon=True).start()
-        refusal(SshTarget("127.0.0.1", port, "root", None, known_hosts), timeout_s=30)
-    assert caplog.text == ""
+        with TestCase().assertNoLogs(level="WARNING"):
+            refusal(SshTarget("127.0.0.1", port, "root", None, known_hosts), timeout_s=30)
 
 
 def handshake_error(peer: socket.socket) -> SSHException:

@@ -1,9 +1,7 @@
 """Workers that send fewer reports lose no outcome."""
 
-import subprocess
-
-from tests import preloaded
-from tests.suites import ROOT
+from tests.simulation.running import run
+from tests.unit.support.inner import UNUSED
 
 CONFTEST = """
 def pytest_runtestloop(session):
@@ -32,11 +30,7 @@ def test_skip(): pass
 def test_worker_reports_every_failure_and_skip_but_only_the_call_of_a_passed_test(tmp_path):
     (tmp_path / "conftest.py").write_text(CONFTEST)
     (tmp_path / "test_some.py").write_text(TESTS)
-    command = [preloaded.executable(), "-m", "pytest", "-ptests.brief_reports", str(tmp_path)]
-    command += ["-pno:cacheprovider", "-pno:hypothesispytest"]
-    result = subprocess.run(
-        command, cwd=ROOT, capture_output=True, text=True, timeout=240, check=False
-    )
-    assert "1 failed, 2 passed, 1 skipped, 2 errors" in result.stdout, result.stdout + result.stderr
-    assert result.stdout.count("reported test_pass ") == 1
-    assert result.stdout.count("reported test_fail ") == 3
+    output = run(tmp_path, "pytest", "-ptests.brief_reports", *UNUSED).said
+    assert "1 failed, 2 passed, 1 skipped, 2 errors" in output, output
+    assert output.count("reported test_pass ") == 1
+    assert output.count("reported test_fail ") == 3

@@ -77,7 +77,7 @@ def home(tmp_path: Path) -> Path:
 
 
 def test_a_drill_asks_once_for_the_consent_to_its_own_fault(home, monkeypatch):
-    # A recent failure keeps the report from downloading Allure.
+    # Record a failed installation of Allure, so that the drill does not download it.
     monkeypatch.setenv("XDG_CACHE_HOME", str(home / "cache"))
     cache_directory().mkdir(parents=True)
     (cache_directory() / f"allure-{ALLURE_VERSION}.failed").write_text("offline")
