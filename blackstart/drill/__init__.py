@@ -24,7 +24,7 @@ from blackstart.drill.ending import (
     raise_unless_passed,
 )
 from blackstart.drill.forecasting import Forecaster
-from blackstart.drill.handover import Handover
+from blackstart.drill.last_reads import LastReads
 from blackstart.drill.log import DrillLog
 from blackstart.drill.preflight import Admission, with_present_placement
 from blackstart.drill.progress import with_progress_marks
@@ -81,7 +81,7 @@ class Drill:
     blocks: Blocks = field(default_factory=Blocks)
     _forecaster: Forecaster | None = None
     _suites: tuple[Suite, ...] = ()
-    _handover: Handover = field(default_factory=Handover)
+    _last_reads: LastReads = field(default_factory=LastReads)
     _assertion_errors: tuple[type[BaseException], ...] = (AssertionError,)
 
     @property
@@ -285,7 +285,7 @@ class Drill:
                 forecaster,
                 self._suites,
                 holds,
-                self._handover.take(),
+                self._last_reads.take(),
             )
             if self.options.plan_only:
                 plan, self._before = admission.plan()
@@ -313,7 +313,7 @@ class Drill:
             try:
                 if stopped is not None and not isinstance(stopped, Exception):
                     raise stopped
-                run.await_recovery_and_judge(tuple(self._invariants), self._handover)
+                run.await_recovery_and_judge(tuple(self._invariants), self._last_reads)
             # the fault is closed, but the journal needs its last entry
             except BaseException as error:
                 if error is not stopped:

@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from blackstart.drill.failover import FailoverWatch
 from blackstart.drill.fault_windows import TimedFault, clock_offset
-from blackstart.drill.handover import RECENT_S, Handover, RecoveredHost
+from blackstart.drill.last_reads import RECENT_S, LastReads, RecoveredHost
 from blackstart.drill.lockouts import read_lockout_risks
 from blackstart.drill.log import DrillLog
 from blackstart.drill.service_timer import ServiceTimer
@@ -66,12 +66,12 @@ class HostStates:
     def _readers(self) -> Mapping[str, StateReader]:
         return {**(self.site.state_readers or {}), **(self.site.guest_readers or {})}
 
-    def read_baselines(self, previous: Handover | None = None) -> None:
+    def read_baselines(self, previous: LastReads | None = None) -> None:
         """Read each host twice. A host that does not answer is recorded with its error."""
         if not self._readers:
             return
         self.log.note(Note("reading what each host runs, answers and keeps", NoteKind.WAITING))
-        steady, continued = self._reuse_last_reads(previous or Handover())
+        steady, continued = self._reuse_last_reads(previous or LastReads())
         known = continued | steady
         first = known | self._each(
             {name: reader.read for name, reader in self._readers.items() if name not in known}
@@ -104,7 +104,7 @@ class HostStates:
         self._save()
 
     def _reuse_last_reads(
-        self, previous: Handover
+        self, previous: LastReads
     ) -> tuple[dict[str, HostState], dict[str, HostState]]:
         """Return the baselines that need no further read, and the states that count as a first.
 

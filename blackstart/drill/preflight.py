@@ -19,9 +19,9 @@ from blackstart.drill.forecasting import (
     describe_drill_for_forecast,
     record_forecast,
 )
-from blackstart.drill.handover import Handover, RecentFacts
 from blackstart.drill.host_states import HostStates
 from blackstart.drill.ipv6_records import with_ipv6_records_before
+from blackstart.drill.last_reads import LastReads, RecentFacts
 from blackstart.drill.log import DrillLog
 from blackstart.drill.steady_state import RecoveryWait
 from blackstart.drill.strength import BlockHolds, TunedFault, tune
@@ -238,7 +238,7 @@ class Admission:
     forecaster: Forecaster | None = None
     suites: Sequence[Suite] = ()
     holds: BlockHolds = field(default_factory=BlockHolds)
-    previous: Handover = field(default_factory=Handover)
+    previous: LastReads = field(default_factory=LastReads)
 
     def plan(self) -> tuple[FaultPlan, SiteFacts]:
         """Run the guards without probing, and return the first fault's plan and the site's facts.

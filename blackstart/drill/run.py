@@ -24,9 +24,9 @@ from blackstart.drill.clock import (
 from blackstart.drill.consoles import Consoles
 from blackstart.drill.floating import with_floating_addresses
 from blackstart.drill.forecasting import score_forecast
-from blackstart.drill.handover import Handover
 from blackstart.drill.ipv6_records import with_ipv6_records_after
 from blackstart.drill.judging import InvariantEvaluator
+from blackstart.drill.last_reads import LastReads
 from blackstart.drill.lease_watch import LeaseWatch
 from blackstart.drill.log import DrillLog
 from blackstart.drill.memory_watch import MemoryWatch
@@ -406,11 +406,11 @@ class Run:
     # -- afterwards -----------------------------------------------------------------
 
     def await_recovery_and_judge(
-        self, invariants: tuple[Invariant, ...], handover: Handover
+        self, invariants: tuple[Invariant, ...], last_reads: LastReads
     ) -> None:
         """Wait for recovery, evaluate the invariants, and close the journal.
 
-        The last reads go into ``handover``, for the next drill.
+        ``last_reads`` is filled for the next drill.
         """
         self._automounts.resume()
         bit, confirmed_at = not self._log.verdicts, None
@@ -446,11 +446,11 @@ class Run:
         if bit and self._has_forecast:
             score_forecast(self._log)
         self.close()
-        handover.hosts = self._states.recovered
+        last_reads.hosts = self._states.recovered
         has_passed = bit and all(item.verdict is Verdict.PASS for item in self._log.verdicts)
         # A suite runs after the hosts' last read, and may start a service or trigger a mount.
         if has_passed and not (self._suites and self._suites.suites):
-            handover.facts = snapshot
+            last_reads.facts = snapshot
 
     def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> bool:
         """Wait for each host, then for each suite, until its budget ends; false if halted.

@@ -8,6 +8,7 @@ the certificate had the old address; no tool compared them.
 from __future__ import annotations
 
 from datetime import date
+from enum import Enum, auto
 from ipaddress import ip_address, ip_network
 from typing import Literal
 
@@ -22,14 +23,23 @@ Column = Literal[
     "configured", "reserved", "host entry", "leased", "seen", "DNS", "reverse", "certificate"
 ]
 Topic = Literal["ranges", "holders", "served"]
-DYNAMIC = "dynamic"
-"""The ``note`` of a DHCP host entry that exists only in the lease file."""
-ELSEWHERE = "on "
-"""The prefix of the ``note`` of a host entry or lease on a DHCP server other than MAAS's."""
 COLUMNS: tuple[Column, ...] = (
     *("configured", "reserved", "host entry"),
     *("leased", "seen", "DNS", "reverse", "certificate"),
 )
+
+
+class Binding(Enum):
+    """What assigns an address to a guest's NIC, where the checks need to know."""
+
+    RESERVED_IP = auto()
+    """A reserved IP of MAAS 3.6 or later."""
+    MAAS_HOST_ENTRY = auto()
+    """A host entry in the ``dhcpd.conf`` that MAAS writes."""
+    DYNAMIC_HOST_ENTRY = auto()
+    """A host entry that exists only in the lease file."""
+    OTHER_SERVER = auto()
+    """A host entry or lease on a DHCP server other than MAAS's."""
 
 
 class Cell(Record):
@@ -37,7 +47,8 @@ class Cell(Record):
 
     - ``says``: the addresses, or in the column ``reverse`` the DNS names.
     - ``agrees``: whether they match the inventory; ``None`` if they cannot be compared.
-    - ``note``: tells apart sources in the same column, such as ``reservedip`` and ``dynamic``.
+    - ``note``: a label for the reader, such as ``reservedip`` or ``dynamic``.
+    - ``binding``: ``None`` also for a record that is deleted or belongs to another NIC.
     - ``error``, ``because``: why the source could not be read, as in ``Observed``.
     """
 
@@ -45,6 +56,7 @@ class Cell(Record):
     says: tuple[str, ...] = ()
     agrees: bool | None = None
     note: str = ""
+    binding: Binding | None = Field(default=None, exclude=True)
     source: str
     error: str | None = None
     because: Cause | None = Field(default=None, exclude=True)

@@ -8,7 +8,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.address_book import DYNAMIC, ELSEWHERE, Book, Cell, Row, Topic
+from blackstart.model.address_book import Binding, Book, Cell, Row, Topic
 from blackstart.model.cause import Cause
 from blackstart.model.families import family
 from blackstart.model.observed import Record
@@ -132,8 +132,8 @@ def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
         return
     reserved = [cell for cell in row.of("reserved") if cell.agrees]
     entries = [cell for cell in row.of("host entry") if cell.agrees]
-    lasting = [cell for cell in entries if cell.note != DYNAMIC]
-    if any(cell.note.startswith(ELSEWHERE) for cell in lasting):
+    lasting = [cell for cell in entries if cell.binding is not Binding.DYNAMIC_HOST_ENTRY]
+    if any(cell.binding is Binding.OTHER_SERVER for cell in lasting):
         return
     # A reservation released in MAAS stays in dhcpd.conf until MAAS writes that file again.
     released = book.maas and not any(cell.error for cell in row.of("reserved"))
@@ -152,7 +152,7 @@ def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
     keepers = (*row.of("reserved"), *row.of("host entry"))
     gaps = [_unreadable_cell_gap("moves", row, cell) for cell in keepers if cell.error is not None]
     weak = [*entries, *(cell for cell in row.of("leased") if cell.agrees)]
-    leases = [cell for cell in weak if cell.note.startswith(ELSEWHERE)]
+    leases = [cell for cell in weak if cell.binding is Binding.OTHER_SERVER]
     if mode == "inside" and not weak and row.guest in book.servers:
         return  # a DHCP server needs an address before it starts, so it cannot be its own client
     if leases:
@@ -214,7 +214,7 @@ def _check_dhcp_assigns_other_address(row: Row) -> Iterator[Gap]:
     if any(cell.agrees for cell in row.of("seen")):
         return  # the guest sets the declared address itself, since DHCP assigns another
     for cell in row.of("host entry"):
-        if cell.note == "dhcpd.conf" and any(family(says) == 4 for says in cell.says):
+        if cell.binding is Binding.MAAS_HOST_ENTRY and any(family(says) == 4 for says in cell.says):
             given = ", ".join(cell.says)
             yield _unconfirmed_address_gap(
                 row, f"DHCP assigns {given} to its NIC ({cell.source}); {_NOT_APPLICABLE_HINT}"
@@ -225,7 +225,7 @@ def _check_reservation_is_served(
     book: Book, row: Row, reserved: list[Cell]
 ) -> Iterator[Finding | Gap]:
     """Yield a finding if MAAS has a reservation but its DHCP server has no matching host entry."""
-    if any(cell.error is not None or cell.note != DYNAMIC for cell in row.of("host entry")):
+    if any(cell.binding is not Binding.DYNAMIC_HOST_ENTRY for cell in row.of("host entry")):
         return
     network = book.network_of(row.declared)
     if network is not None and not (book.networks or {})[network]:
@@ -270,7 +270,7 @@ def _describe_reservation_steps(book: Book, row: Row) -> str:
             continue
         if cell.says != (row.declared,):
             # MAAS allows one reserved IP for a MAC in each subnet.
-            if cell.agrees is False and cell.note == "reservedip":
+            if cell.agrees is False and cell.binding is Binding.RESERVED_IP:
                 steps.append(f"delete the reserved IP {', '.join(cell.says)} of this MAC")
         elif cell.agrees is None:
             steps.append(

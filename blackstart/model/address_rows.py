@@ -8,9 +8,8 @@ from datetime import UTC, datetime
 from typing import Any, TypeVar
 
 from blackstart.model.address_book import (
-    DYNAMIC,
-    ELSEWHERE,
     Acceptance,
+    Binding,
     Book,
     Cell,
     Column,
@@ -78,7 +77,14 @@ def reservation_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> I
         if ours and _is_additional_address(item.ip, guest, kept):
             agrees = None
         note = item.kind if ours or item.mac is None else f"{item.kind} for {item.mac}"
-        yield Cell(column="reserved", says=(item.ip,), agrees=agrees, note=note, source=item.source)
+        yield Cell(
+            column="reserved",
+            says=(item.ip,),
+            agrees=agrees,
+            note=note,
+            binding=Binding.RESERVED_IP if ours and item.kind == "reservedip" else None,
+            source=item.source,
+        )
 
 
 def _is_additional_address(address: str, guest: Guest, kept: Collection[str]) -> bool:
@@ -100,8 +106,10 @@ def dhcp_server_cells(
     """Yield cells for the DHCP servers' host entries and leases that concern a guest."""
     for other in non_maas_dhcp_servers(inventory):
         if other in facts.dhcp:
-            yield from _host_entry_cells(facts.dhcp[other], guest, f"{ELSEWHERE}{other}")
-            yield from _lease_cells(facts.dhcp[other], facts, name, guest, f"{ELSEWHERE}{other}")
+            yield from _host_entry_cells(
+                facts.dhcp[other], guest, f"on {other}", Binding.OTHER_SERVER
+            )
+            yield from _lease_cells(facts.dhcp[other], facts, name, guest, f"on {other}")
     if inventory.maas is None:
         return
     if inventory.maas.guest is None or inventory.maas.guest not in facts.dhcp:
@@ -112,9 +120,8 @@ def dhcp_server_cells(
         return
     server = facts.dhcp[inventory.maas.guest]
     dhcp = settings is not None and settings.mode == "dhcp"
-    yield from _host_entry_cells(
-        server, guest, "dhcpd.conf", () if dhcp else _maas_addresses_of_nic(facts, guest)
-    )
+    linked = () if dhcp else _maas_addresses_of_nic(facts, guest)
+    yield from _host_entry_cells(server, guest, "dhcpd.conf", Binding.MAAS_HOST_ENTRY, linked)
     yield from _lease_cells(server, facts, name, guest)
 
 
@@ -128,12 +135,12 @@ def _maas_addresses_of_nic(facts: SiteFacts, guest: Guest) -> set[str]:
 
 
 def _host_entry_cells(
-    server: DhcpFacts, guest: Guest, where: str, linked: Collection[str] = ()
+    server: DhcpFacts, guest: Guest, where: str, configured: Binding, linked: Collection[str] = ()
 ) -> Iterator[Cell]:
     recorded = {entry.name: entry for entry in server.lease_file_host_entries.value or ()}
-    for seen, usual in (
-        (server.configured_host_entries, where),
-        (server.lease_file_host_entries, DYNAMIC),
+    for seen, usual, binding in (
+        (server.configured_host_entries, where, configured),
+        (server.lease_file_host_entries, "dynamic", Binding.DYNAMIC_HOST_ENTRY),
     ):
         kept = {
             address
@@ -156,14 +163,16 @@ def _host_entry_cells(
                 ]
                 agrees = None if others and all(others) else False
             # dhcpd reads its lease file last: a deletion there removes the entry.
-            gone = seen is server.configured_host_entries and entry.name in recorded
-            if gone and recorded[entry.name].deleted:
+            is_overridden = seen is server.configured_host_entries and entry.name in recorded
+            is_deleted = is_overridden and recorded[entry.name].deleted
+            if is_deleted:
                 note, agrees = f"{usual}, deleted in the lease file", False
             yield Cell(
                 column="host entry",
                 says=entry.addresses,
                 agrees=agrees,
                 note=note,
+                binding=binding if entry.mac == guest.mac and not is_deleted else None,
                 source=entry.where(seen.source),
             )
 
@@ -219,7 +228,12 @@ def _lease_cells(
                 "this lease will expire; a DHCP host entry has the declared address",
             )
         yield Cell(
-            column="leased", says=(lease.address,), agrees=agrees, note=note, source=seen.source
+            column="leased",
+            says=(lease.address,),
+            agrees=agrees,
+            note=note,
+            binding=Binding.OTHER_SERVER if where and ours else None,
+            source=seen.source,
         )
 
 

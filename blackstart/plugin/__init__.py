@@ -549,7 +549,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     from blackstart.model.quantities import parse_duration
     from blackstart.plugin.display import drill_observers
     from blackstart.plugin.drill_forecast import DrillForecaster
-    from blackstart.plugin.handover import handover_of
+    from blackstart.plugin.last_reads import last_reads_of
     from blackstart.safety.lease import lease_directory
     from blackstart.safety.terms import Terms, unused_path
 
@@ -604,7 +604,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         observers,
         _forecaster=forecaster,
         _suites=own,
-        _handover=handover_of(request.session, site),
+        _last_reads=last_reads_of(request.session, site),
         _assertion_errors=(AssertionError, pytest.fail.Exception),
     )
     request.node.stash[DRILL] = made

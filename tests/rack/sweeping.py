@@ -201,7 +201,7 @@ def asked(host: str, script: str) -> subprocess.CompletedProcess[str]:
         return subprocess.CompletedProcess(error.cmd, UNHEARD, "", f"nothing within {LOOK_S} s")
 
 
-def ill(plan: FaultPlan, *, broken: bool) -> list[str]:
+def unrecovered(plan: FaultPlan, *, broken: bool) -> list[str]:
     """What is not healed yet: undo actions that do not hold, machines that have not booted.
 
     ``broken`` says that the fault had been injected: then a machine must show another boot.
@@ -272,7 +272,7 @@ def healed_after(plan: FaultPlan, inventory: Inventory, *, broken: bool) -> tupl
     """Seconds until nothing was ill any more, or what still was when the time was over."""
     began = time.monotonic()
     while True:
-        left = ill(plan, broken=broken)
+        left = unrecovered(plan, broken=broken)
         took = time.monotonic() - began
         if not left or took > allowed_s(plan, inventory):
             return took, left

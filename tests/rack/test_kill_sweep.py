@@ -30,7 +30,7 @@ from tests.rack.sweeping import (
     asked,
     died,
     healed_after,
-    ill,
+    unrecovered,
     survivors,
     traces,
 )
@@ -165,7 +165,7 @@ def test_fault_is_reverted_when_blackstart_loses_its_network_route_to_the_target
     away_s = time.monotonic() - began
     neighbour("del", cut_off.pop())
     assert away_s > inventory.dead_man + GRACE_S, "the drill ended before its dead-man had to fire"
-    left = ill(plan, broken=True)
+    left = unrecovered(plan, broken=True)
     (ended,) = (entry for path in journals(drills) for entry in read(path).of("drill.end"))
     recovered = room.recover(point)
     remains = traces(inventory)

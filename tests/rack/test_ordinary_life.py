@@ -28,7 +28,7 @@ from blackstart.rack.record import Process
 from blackstart.safety.journal import journals, read
 from tests.rack.command import eventually, on
 from tests.rack.drills import INVENTORY, ROOT
-from tests.rack.sweeping import HARNESS_S, Room, ill, traces
+from tests.rack.sweeping import HARNESS_S, Room, traces, unrecovered
 from tests.unit.safety.users import as_stranger, shared
 
 DRILL = "scenarios/test_nas_outage.py::test_nas_is_cut_off[nas1]"
@@ -110,7 +110,7 @@ class Terminal:
     def healed(self, within_s: float = SOON_S) -> float:
         """Seconds until the fault is undone."""
         plan, began = self.room.plan(self.name), time.monotonic()
-        eventually(lambda: not ill(plan, broken=True), within=within_s)
+        eventually(lambda: not unrecovered(plan, broken=True), within=within_s)
         return time.monotonic() - began
 
     def roll_back(self) -> None:

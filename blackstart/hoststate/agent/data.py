@@ -15,7 +15,7 @@ from blackstart.hoststate.agent.directories import (
     used_paths,
     volume_paths,
 )
-from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, run_jobs
+from blackstart.hoststate.agent.jobs import READ_HANGS, TIMED_OUT, Job, Json, run_jobs
 from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.hoststate.agent.services import Services
 from blackstart.hoststate.agent.shares import read_kernel_exports
@@ -160,5 +160,5 @@ def _read_paths(services: Services, wanted: Mapping[str, Json]) -> dict[str, Jso
 def _failure(result: Json) -> Json:
     reason = result["failed"]
     if reason == TIMED_OUT:
-        return {"error": "a read hangs"}
+        return {"error": READ_HANGS}
     return {"error": reason.lower()} if "tale" in reason else {"skipped": reason.lower()}

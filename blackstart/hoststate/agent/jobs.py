@@ -18,6 +18,8 @@ Job = Callable[[], Json]
 AT_ONCE = 12
 STALL_S, LONGEST_STALL_S = 0.03, 0.5
 TIMED_OUT = "timed out"
+READ_HANGS = "a read hangs"
+"""These two errors are stored in host states, so they belong to the file format."""
 
 
 def run_jobs(jobs: Mapping[str, Job], timeout_s: float) -> dict[str, Json]:

@@ -6,7 +6,7 @@ import os
 from functools import partial
 from itertools import islice
 
-from blackstart.hoststate.agent.jobs import TIMED_OUT, Job, Json, run_jobs
+from blackstart.hoststate.agent.jobs import READ_HANGS, TIMED_OUT, Job, Json, run_jobs
 from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.hoststate.agent.services import Services
 
@@ -34,7 +34,7 @@ def read_network_mounts(services: Services) -> Json:
             counts[point] = partial(count_hidden_files, point)
     for point, result in run_jobs(probes, services.timeout_s).items():
         if error := result.get("failed"):
-            report[point]["error"] = "a read hangs" if error == TIMED_OUT else error.lower()
+            report[point]["error"] = READ_HANGS if error == TIMED_OUT else error.lower()
     for point, result in run_jobs(counts, services.timeout_s).items():
         if "failed" not in result:
             report[point] |= result

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from blackstart.hoststate.agent.behaviour_processes import SESSION, UNMANAGED
 from blackstart.hoststate.agent.behaviour_roles import ON_DEMAND
@@ -19,20 +20,14 @@ def lost_server_sign(pair: ServicePair, key: str, was: Connection) -> Sign | Non
     program = _lost_server(pair, was)
     if not program:
         return None
-    is_by_hand = SESSION.fullmatch(was.peer) is not None
     endpoint = f"{was.address} port {was.port}" if was.port else was.address
-    origin = "was started by a login session, and " if is_by_hand else ""
-    return Sign(
-        "connections",
-        key.removeprefix("container "),
-        Strength.STRONG,
-        f"was connected to {program} ({endpoint}), which {origin}is not running",
+    use = f"was connected to {program} ({endpoint})"
+    return replace(
+        _stopped_server_sign(key.removeprefix("container "), use, program, was.peer),
         before="connected",
         holder=was.holder,
         needs=(was.peer, f"{was.port}/tcp", f"behaviour of {was.peer}"),
         is_essential=was.peer not in pair.lasting,
-        is_final=is_by_hand,
-        fix=f"start {program} from a systemd unit" if is_by_hand else "",
     )
 
 
@@ -45,18 +40,23 @@ def named_socket_signs(pair: ServicePair) -> Iterator[Sign]:
         is_unserved = pair.now.named_sockets.get(path) == "" and path not in pair.was.connections
         if is_unserved and UNMANAGED.fullmatch(peer):
             program = (pair.old.unix_listeners or {}).get(path, "a program")
-            is_by_hand = SESSION.fullmatch(peer) is not None
-            origin = "was started by a login session, and " if is_by_hand else ""
-            yield Sign(
-                "connections",
-                path,
-                Strength.STRONG,
-                f"is configured to use {program} ({path}), which {origin}is not running",
-                before="listening",
-                is_essential=True,
-                is_final=is_by_hand,
-                fix=f"start {program} from a systemd unit" if is_by_hand else "",
-            )
+            use = f"is configured to use {program} ({path})"
+            sign = _stopped_server_sign(path, use, program, peer)
+            yield replace(sign, before="listening", is_essential=True)
+
+
+def _stopped_server_sign(item: str, use: str, program: str, peer: str) -> Sign:
+    """Return the sign for a missing program; it is final if a login session had started it."""
+    is_by_hand = SESSION.fullmatch(peer) is not None
+    origin = "was started by a login session, and " if is_by_hand else ""
+    return Sign(
+        "connections",
+        item,
+        Strength.STRONG,
+        f"{use}, which {origin}is not running",
+        is_final=is_by_hand,
+        fix=f"start {program} from a systemd unit" if is_by_hand else "",
+    )
 
 
 def _lost_server(pair: ServicePair, was: Connection) -> str:

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 from typing import Any
 
+from blackstart.hoststate.agent.jobs import TIMED_OUT
 from blackstart.hoststate.agent.web import SETUP_PATH
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import Certificate, Exchange, HostState, Question, ServiceReply
@@ -150,7 +151,7 @@ def _kind_of_loss(now: ServiceReply, aspect: str) -> str:
         return {"#error": SERVER_ERROR, "#status": MISSING_CONTENT}.get(aspect, "")
     if now.final == 502:
         return BAD_GATEWAY
-    has_failed = now.final >= 500 or now.result == "SERVFAIL" or "timed out" in now.error
+    has_failed = now.final >= 500 or now.result == "SERVFAIL" or TIMED_OUT in now.error
     if has_failed or now.page == "an error page":
         return SERVER_ERROR
     return MISSING_CONTENT if now.final in (403, 404) or now.page or now.redirect else ""

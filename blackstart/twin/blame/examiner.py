@@ -12,6 +12,7 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.hoststate import logs
+from blackstart.hoststate.agent.jobs import READ_HANGS, TIMED_OUT
 from blackstart.hoststate.assessment import EVIDENCE_LINES
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.model import HostState
@@ -85,7 +86,7 @@ _HARDWARE_HELPERS = re.compile(
     r"|rpi-[\w@-]+|hciuart|bthelper@\w+|raspi-config|armbian-[\w-]+|serial-getty@\w+"
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
-_TIMED_OUT = re.compile(r"timed out|a read hangs|statement timeout")
+_TIMED_OUT = re.compile(f"{TIMED_OUT}|{READ_HANGS}|statement timeout")
 _RUNNING_JOB = re.compile(r"\d+ +(\S+) +\S+ +running")
 _JOBS = ("units", "mounts")
 """The parts of a state whose items systemd starts during the boot."""

@@ -1,16 +1,24 @@
 """A drill's last reads count towards the next drill, but never excuse a difference."""
 
+from contextlib import suppress
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from blackstart.collect.offers import OfferListener
-from blackstart.drill.handover import FRESH_S, RECENT_S, Handover, RecentFacts
+from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.drill.host_states import HostStates
 from blackstart.drill.judging import InvariantEvaluator
+from blackstart.drill.last_reads import FRESH_S, RECENT_S, LastReads, RecentFacts
+from blackstart.faults.reboot import reboot
 from blackstart.hoststate.compare import without_variation
+from blackstart.invariants import guests_boot
 from blackstart.loader.inventory import parse
 from blackstart.model.observed import Observed
+from blackstart.simulation.world import Lies, World
+from tests.simulation.drilling import Harness
+from tests.simulation.inventories import small_site
 from tests.unit.drill.test_host_states import Host
 from tests.unit.hoststate.states import page, state
 from tests.unit.hoststate.test_compare import SITE
@@ -64,17 +72,36 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
     host.status, host.reads = before_next, 0
 
     facts = good().after if has_passed else None
-    second.read_baselines(Handover(is_exclusive, first.recovered, facts))
+    second.read_baselines(LastReads(is_exclusive, first.recovered, facts))
 
     assert host.reads == reads
     assert second.records["box"].before.answers == host.read().answers
     assert second.records["box"].before.varying == ()
 
 
-def test_handover_serves_only_the_next_drill():
-    handover = Handover(is_exclusive=True, facts=good().after)
-    assert handover.take().is_current
-    assert not handover.take().is_current
+@pytest.mark.parametrize(
+    ("lies", "verdict"),
+    [
+        (Lies(), "pass"),
+        (Lies(never_returns=frozenset({"box"})), "fail"),
+        (Lies(reboot_swallowed=True), "unproven"),
+    ],
+)
+def test_only_a_passed_drill_leaves_its_facts_to_the_next_one(tmp_path, lies, verdict):
+    harness, last_reads = Harness(tmp_path, World(small_site(), lies)), LastReads(is_exclusive=True)
+    drill = replace(harness.drill(), _last_reads=last_reads)
+
+    with suppress(DrillFailed, DrillUnproven), drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+
+    assert harness.verdict() == verdict
+    assert last_reads.is_current is (verdict == "pass")
+
+
+def test_last_reads_serve_only_the_next_drill():
+    last_reads = LastReads(is_exclusive=True, facts=good().after)
+    assert last_reads.take().is_current
+    assert not last_reads.take().is_current
 
 
 @pytest.mark.parametrize(("age_s", "reads"), [(1, 0), (FRESH_S + 1, 1), (-3600, 1)])

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 import pytest
 
 from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.drill.last_reads import LastReads
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Refusal
 from blackstart.faults.reboot import reboot
@@ -47,7 +48,12 @@ def harness(tmp_path):
 
 
 @pytest.fixture
-def run_drill(harness, sshd, tmp_path, monkeypatch):
+def last_reads():
+    return LastReads(is_exclusive=True)
+
+
+@pytest.fixture
+def run_drill(harness, sshd, tmp_path, monkeypatch, last_reads):
     """Return a function that runs a drill; each run of its suite sees the next of ``states``."""
     runner, file = SshRunner({"a1": sshd.target()}), tmp_path / "test_app.py"
     monkeypatch.setattr(
@@ -60,6 +66,7 @@ def run_drill(harness, sshd, tmp_path, monkeypatch):
         (tmp_path / "states").write_text("".join(f"{it}\n" for it in states))
         drill = replace(harness.drill(name, **terms), _suites=suites)
         drill.observer = observer or drill.observer
+        drill._last_reads = last_reads
         drill.options = replace(drill.options, scenario="test_reboot")
         with drill.fault(reboot("a1")):
             drill.recovers(guests_boot("a1"))
@@ -115,6 +122,13 @@ def test_drill_fails_at_the_end_of_the_budget_and_only_the_suite_closes_its_find
     assert [it.target for it in open_findings()] == [TEST]
     run_drill("ready", name="three")
     assert open_findings() == ()
+
+
+def test_next_drill_reads_the_site_again_after_a_suite(run_drill, last_reads):
+    run_drill(suites=())
+    assert last_reads.is_current
+    run_drill("ready", name="two")
+    assert not last_reads.is_current
 
 
 def test_plan_does_not_run_the_suite(run_drill, sshd):

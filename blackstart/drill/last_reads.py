@@ -25,7 +25,7 @@ class RecoveredHost(NamedTuple):
 
 
 @dataclass
-class Handover:
+class LastReads:
     """The last reads of the previous drill.
 
     Attributes:
@@ -38,9 +38,9 @@ class Handover:
     hosts: dict[str, RecoveredHost] = field(default_factory=dict)
     facts: SiteFacts | None = None
 
-    def take(self) -> Handover:
+    def take(self) -> LastReads:
         """Return the contents and clear them, because the caller's fault will outdate them."""
-        taken = Handover(self.is_exclusive, self.hosts, self.facts)
+        taken = LastReads(self.is_exclusive, self.hosts, self.facts)
         self.hosts, self.facts = {}, None
         return taken
 

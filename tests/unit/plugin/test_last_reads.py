@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.model.site_kind import SiteKind
-from blackstart.plugin.handover import handover_of
+from blackstart.plugin.last_reads import last_reads_of
 from blackstart.runtime.shipped import PACKAGE
 
 SHIPPED = str(PACKAGE / "scenarios/test_node_reboot.py")
@@ -22,11 +22,11 @@ FIXTURE = "import pytest\n@pytest.fixture(autouse=True)\ndef stop_backups(): ...
         pytest.param({}, SiteKind.SIMULATED, False, id="simulated"),
     ],
 )
-def test_handover_is_exclusive_only_without_user_code(pytester, files, kind, is_exclusive):
+def test_last_reads_are_exclusive_only_without_user_code(pytester, files, kind, is_exclusive):
     pytester.makepyfile(**{"unused": "", **files})
     items, _ = pytester.inline_genitems(
         ".", SHIPPED, "--inventory", PACKAGE / "inventory/rack-demo.yaml", "--simulated"
     )
     session = items[0].session
 
-    assert handover_of(session, SimpleNamespace(kind=kind)).is_exclusive is is_exclusive
+    assert last_reads_of(session, SimpleNamespace(kind=kind)).is_exclusive is is_exclusive

@@ -6,20 +6,20 @@ from types import ModuleType
 
 import pytest
 
-from blackstart.drill.handover import Handover
+from blackstart.drill.last_reads import LastReads
 from blackstart.drivers.base import Site
 from blackstart.model.site_kind import SiteKind
 from blackstart.runtime.shipped import shipped_module_name
 
-_HANDOVER = pytest.StashKey[Handover]()
+_LAST_READS = pytest.StashKey[LastReads]()
 
 
-def handover_of(session: pytest.Session, site: Site) -> Handover:
-    """Return the session's ``Handover``. A simulated site is reset between its drills."""
-    if _HANDOVER not in session.stash:
+def last_reads_of(session: pytest.Session, site: Site) -> LastReads:
+    """Return the session's ``LastReads``. A simulated site is reset between its drills."""
+    if _LAST_READS not in session.stash:
         is_exclusive = site.kind is SiteKind.REAL and not _runs_user_code(session)
-        session.stash[_HANDOVER] = Handover(is_exclusive)
-    return session.stash[_HANDOVER]
+        session.stash[_LAST_READS] = LastReads(is_exclusive)
+    return session.stash[_LAST_READS]
 
 
 def _runs_user_code(session: pytest.Session) -> bool:
