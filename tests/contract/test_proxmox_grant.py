@@ -176,8 +176,10 @@ def test_power_over_guests_is_needed_only_with_consent(owner: Owner) -> None:
 def test_verify_prints_the_line_of_doctor_for_every_guest_and_store(owner: Owner) -> None:
     owner.has(*STATES["deeper entries"])
     facts = look(owner.api)
-    assert len(facts.rights) > 2
-    assert {grant_privileges_command(facts, path) for path in facts.rights} == {owner.doctor().fix}
+    assert len(facts.token_privileges) > 2
+    assert {grant_privileges_command(facts, path) for path in facts.token_privileges} == {
+        owner.doctor().fix
+    }
 
 
 def test_the_lines_of_the_manual_are_enough(owner: Owner) -> None:
@@ -208,7 +210,7 @@ def test_the_vendor_allows_every_call_with_it(
     backup = archived(node, "lxc", 103, CT)
     (node.store / "snippets").mkdir(exist_ok=True)
     (node.store / "snippets/hook.sh").write_text("true")
-    assert look(api).content == look(full(client, pve_secrets)).content
+    assert look(api).volumes_by_storage == look(full(client, pve_secrets)).volumes_by_storage
     assert ProxmoxArchives(api)({"box": ("pve1", backup)})["box"].known
     guests = ProxmoxGuests(api, declared().guests, SystemClock())
     guests.observe()

@@ -65,10 +65,12 @@ def test_sixty_guests_are_known_while_a_node_and_a_nas_are_dead(
     took_s = time.monotonic() - began
     client.close()
     assert len(found.guests.value or ()) == GUESTS
-    unread = {path: plan for path, plan in found.plans.items() if not plan.config.known}
-    assert (len(found.plans), unread) == (GUESTS, {})
-    assert found.jobs.known
-    assert found.stores.known
+    unread = {
+        path: plan for path, plan in found.next_start_configs.items() if not plan.config.known
+    }
+    assert (len(found.next_start_configs), unread) == (GUESTS, {})
+    assert found.backup_jobs.known
+    assert found.storages.known
     assert found.hypervisors["pve2"].memory.error == "pve2 is offline"
     assert found.hypervisors["pve1"].memory.known
     assert took_s < DEADLINE_S

@@ -170,24 +170,24 @@ def test_all_of_a_node_that_is_up_is_known_to_a_token_that_may_see(
         (103, True, False),
         (104, False, True),
     ]
-    assert set(facts.plans) == {"qemu/100", "lxc/103"}
-    plan = facts.plans["qemu/100"]
+    assert set(facts.next_start_configs) == {"qemu/100", "lxc/103"}
+    plan = facts.next_start_configs["qemu/100"]
     assert (plan.config.value or {})["memory"] == "512"
     assert [(it.key, it.now, it.then) for it in plan.pending.value or ()] == [
         ("memory", "256", "512")
     ]
-    assert "nas1.rack.test" in (here.host_names.value or ())
-    assert {it.volid for it in facts.content["pve1/local"].value or ()} >= {
+    assert "nas1.rack.test" in (here.etc_hosts_names.value or ())
+    assert {it.volid for it in facts.volumes_by_storage["pve1/local"].value or ()} >= {
         "local:100/vm-100-disk-1.raw"
     }
-    assert "media" not in {place.partition("/")[2] for place in facts.content}
+    assert "media" not in {place.partition("/")[2] for place in facts.volumes_by_storage}
 
 
 def test_a_node_that_is_away_is_unknown_and_not_asked(client: Any, pve_secrets: Path) -> None:
     api = full(client, pve_secrets)
     facts = look(api)
     away = facts.hypervisors["pve2"]
-    assert away.stores.error == "pve2 is offline"
+    assert away.storages.error == "pve2 is offline"
     assert [path for path, _ in api.asked if path.startswith("nodes/pve2")] == []
 
 
@@ -195,11 +195,11 @@ def test_a_volume_that_is_gone_is_gone_only_to_who_would_see_it(
     client: Any, node: SiteNode, api: Api, pve_secrets: Path
 ) -> None:
     facts = look(full(client, pve_secrets))
-    assert "Datastore.Allocate" in (facts.rights["/storage/local"].value or ())
+    assert "Datastore.Allocate" in (facts.token_privileges["/storage/local"].value or ())
     auditor(node, api)
     facts = look(client(f"{AUDITOR}={AUDITOR_SECRET}"))
-    assert facts.content["pve1/local"].value == ()
-    assert "VM.Config.Disk" not in (facts.rights["/vms/100"].value or ())
+    assert facts.volumes_by_storage["pve1/local"].value == ()
+    assert "VM.Config.Disk" not in (facts.token_privileges["/vms/100"].value or ())
     assert facts.guests.known
 
 
@@ -210,7 +210,7 @@ def test_a_blind_token_learns_nothing_and_is_told_the_grant(client: Any, pve_sec
         facts.online.error
     )
     assert not any(it.known for it in vars(facts).values() if isinstance(it, Observed))
-    assert (facts.plans, facts.content) == ({}, {})
+    assert (facts.next_start_configs, facts.volumes_by_storage) == ({}, {})
 
 
 def test_an_api_that_is_gone_is_told_within_the_bound(pve_secrets: Path) -> None:

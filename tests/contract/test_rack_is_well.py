@@ -154,9 +154,15 @@ def test_a_seed_that_lacks_a_firmware_disk_would_be_seen(
     rack: SiteNode, tmp_path: Path, given: dict[str, Any]
 ) -> None:
     gone = given["proxmox"].model_copy(
-        update={"content": {**given["proxmox"].content, "pve1/local": seen(())}}
+        update={
+            "volumes_by_storage": {**given["proxmox"].volumes_by_storage, "pve1/local": seen(())}
+        }
     )
-    rights = {**gone.rights, "/storage/local": seen(("Datastore.Allocate",))}
-    unhealthy = {**given, "proxmox": gone.model_copy(update={"rights": rights}), "guest": "maas"}
+    rights = {**gone.token_privileges, "/storage/local": seen(("Datastore.Allocate",))}
+    unhealthy = {
+        **given,
+        "proxmox": gone.model_copy(update={"token_privileges": rights}),
+        "guest": "maas",
+    }
     with pytest.raises(Found, match="does not exist"):
         call(CHECKS["uefi_guest_has_its_efi_disk"], unhealthy)

@@ -30,9 +30,9 @@ from tests.rack.sweeping import (
     asked,
     died,
     healed_after,
-    unrecovered,
     survivors,
     traces,
+    unrecovered,
 )
 
 READY_S = 300.0

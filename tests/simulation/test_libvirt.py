@@ -70,8 +70,8 @@ def without_k1(world: World) -> Site:
     def facts() -> SiteFacts:
         seen = snapshot(world)
         known = {name: it for name, it in seen.guests.items() if name != "k1"}
-        asked = {name: it for name, it in seen.names.items() if "k1" not in name}
-        return seen.model_copy(update={"guests": known, "names": asked})
+        asked = {name: it for name, it in seen.dns_answers.items() if "k1" not in name}
+        return seen.model_copy(update={"guests": known, "dns_answers": asked})
 
     site = replace(site_of(world), inventory=inventory, facts=facts)
     return replace(site, probes=lambda: SimulatedProbes(world, frozenset({"guest/k1"})))

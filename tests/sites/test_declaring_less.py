@@ -218,7 +218,9 @@ def drill(document, node, meanwhile=lambda: None):
         time.sleep(pvesh.RECENT_S)
         after = with_undeclared_guests_after(site, before, site.facts())
     # The recorded hosts have no corosync to count votes.
-    before, after = (it.model_copy(update={"cluster": counted(it)}) for it in (before, after))
+    before, after = (
+        it.model_copy(update={"proxmox_cluster": counted(it)}) for it in (before, after)
+    )
     evidence = DrillEvidence(
         site.inventory, "reboot", node, radius, before, (), after, 0.0, 1.0, 1.0
     )
@@ -227,10 +229,10 @@ def drill(document, node, meanwhile=lambda: None):
 
 
 def counted(facts):
-    if facts.cluster is None:
+    if facts.proxmox_cluster is None:
         return None
-    two = facts.cluster.quorate.model_copy(update={"value": 2})
-    return facts.cluster.model_copy(update={"votes": two, "quorum": two})
+    two = facts.proxmox_cluster.quorate.model_copy(update={"value": 2})
+    return facts.proxmox_cluster.model_copy(update={"votes": two, "quorum": two})
 
 
 @pytest.fixture

@@ -78,7 +78,8 @@ def stores(**changes: dict[str, Any]) -> ProxmoxFacts:
 def content(place: str, *volumes: Any, **more: Any) -> ProxmoxFacts:
     """The cluster, with something else in one place."""
     return cluster(
-        content={**cluster().volumes_by_storage, place: seen(volumes, f"api {place}")}, **more
+        volumes_by_storage={**cluster().volumes_by_storage, place: seen(volumes, f"api {place}")},
+        **more,
     )
 
 
@@ -135,7 +136,7 @@ def counted(votes: int) -> SiteFacts:
 def saved(*volumes: Any, **more: Any) -> ProxmoxFacts:
     """The cluster, whose backup server has these."""
     places = {f"{name}/pbs": seen(volumes, "api pbs") for name in ("a1", "a2")}
-    return cluster(content={**cluster().volumes_by_storage, **places}, **more)
+    return cluster(volumes_by_storage={**cluster().volumes_by_storage, **places}, **more)
 
 
 def nothing_seen() -> Given:
@@ -149,7 +150,7 @@ def nothing_seen() -> Given:
         blind,
         bmcs={"a1": silent, "a2": silent},
         pve_config_backup=lost("ssh nas"),
-        files={},
+        host_paths_of_guests={},
     )
     return site(
         hypervisor_and_bmc_facts=dark,

@@ -389,10 +389,10 @@ def test_backup_fix_uses_the_storage_of_the_job(storage, backups) -> None:
         item.model_copy(update={"content": ("backup",)}) for item in facts.storages.value
     ]
     changes = {
-        "jobs": jobs(store=storage)["proxmox"].backup_jobs,
-        "stores": seen(tuple(definitions)),
+        "backup_jobs": jobs(store=storage)["proxmox"].backup_jobs,
+        "storages": seen(tuple(definitions)),
     }
-    changes["rights"] = {
+    changes["token_privileges"] = {
         **facts.token_privileges,
         "/storage/nas": facts.token_privileges["/storage/pbs"],
     }

@@ -317,11 +317,13 @@ class TestMemory:
 
     def test_memory_check_fails_when_the_zfs_cache_leaves_too_little_for_the_guests(self) -> None:
         files = {"a1": seen(HostFiles(exists={}, arc_least=12 * GIB), "ssh a1")}
-        given = site(hypervisor_and_bmc_facts=readiness(files=files))
+        given = site(hypervisor_and_bmc_facts=readiness(host_paths_of_guests=files))
         assert_red(FILES, "guests_fit_their_host", given, "only 2.4 GiB is available")
 
     def test_memory_check_is_unproven_when_the_zfs_cache_limit_is_unreadable(self) -> None:
-        given = site(hypervisor_and_bmc_facts=readiness(files={"a1": lost("ssh a1")}))
+        given = site(
+            hypervisor_and_bmc_facts=readiness(host_paths_of_guests={"a1": lost("ssh a1")})
+        )
         assert_unproven(FILES, "guests_fit_their_host", given, "its cache could not be read")
 
     def test_memory_check_ignores_guests_that_do_not_autostart(self) -> None:

@@ -183,7 +183,7 @@ RED: list[tuple[str, Given, str]] = [
         "host_paths_of_the_guest_are_there",
         site(
             hypervisor_and_bmc_facts=readiness(
-                files={"a1": seen(HostFiles(exists={}, arc_least=0), "ssh a1")}
+                host_paths_of_guests={"a1": seen(HostFiles(exists={}, arc_least=0), "ssh a1")}
             )
         ),
         "scsi1 /dev/disk/by-id/ata-X is not on a1",
@@ -325,7 +325,7 @@ class TestWhatATokenIsNotShown:
         [
             ("guest_lives_where_it_is_declared", {"guests": seen((), "api resources")}),
             (VOLUME, {"guests": seen((), "api resources")}),
-            (STORE, {"stores": seen((), "api storage")}),
+            (STORE, {"storages": seen((), "api storage")}),
             ("mapped_devices_are_there", node(mapped_devices=seen({"pci": ()}, "api"))),
         ],
     )

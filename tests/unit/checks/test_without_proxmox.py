@@ -35,7 +35,7 @@ def test_site_without_proxmox_has_no_unproven_checks(
     told = facts("first")
     told = told.model_copy(
         update={
-            **{key: {} for key in ("names", "compose", "certificates", "mounts")},
+            **{key: {} for key in ("dns_answers", "compose", "certificates", "mounts")},
             "hosts": {"a1": told.hosts["a1"]},
             "guests": NoGuestControl(Inventory.model_validate(lab).guests).observe(),
             "proxmox_cluster": None,
@@ -74,7 +74,7 @@ def test_libvirt_site_has_no_unproven_checks(pytester: pytest.Pytester) -> None:
     whole, config = facts("first"), {"name": "box", "net0": f"virtio={guest['mac']},bridge=br0"}
     told = whole.model_copy(
         update={
-            **{key: {} for key in ("names", "compose", "certificates", "mounts")},
+            **{key: {} for key in ("dns_answers", "compose", "certificates", "mounts")},
             "hosts": {"a1": whole.hosts["a1"]},
             "guests": {"box": whole.guests["box"].model_copy(update={"config": seen(config)})},
             "proxmox_cluster": None,

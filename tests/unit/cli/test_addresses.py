@@ -25,7 +25,12 @@ from tests.unit.model.guest_addresses import (
 )
 
 MOVES = agreeing(
-    dhcp={"far": dhcp(declared=seen(()), recorded=seen((entry(dynamic=True),), LOG))},
+    dhcp={
+        "far": dhcp(
+            configured_host_entries=seen(()),
+            lease_file_host_entries=seen((entry(dynamic=True),), LOG),
+        )
+    },
     maas=maas(reservations=seen(())),
 )
 
@@ -75,7 +80,7 @@ def test_addresses_command_shows_accepted_problems_with_reason_and_expiry(
 ) -> None:
     leave = {"check": "dhcp_has_a_second_server", "target": "home", "until": "1970-01-01"}
     accept = [{**leave, "reason": "the second arrives in spring"}]
-    alone = agreeing(dhcp={"far": dhcp(partners=seen(()))})
+    alone = agreeing(dhcp={"far": dhcp(failover_partners=seen(()))})
     code, output = typed(tmp_path, monkeypatch, alone, "--json", "book.json", accept=accept)
     assert code == 0
     assert line(output, "PASS").endswith("0 problems, 0 unproven, 1 accepted")

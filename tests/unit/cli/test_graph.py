@@ -59,7 +59,7 @@ class Connected:
 
     def readiness(self) -> HypervisorAndBmcFacts:
         stores: Observed[Any] = self._given.stores
-        known = {"stores": stores, "high_availability": self._given.high_availability}
+        known = {"storages": stores, "high_availability": self._given.high_availability}
         nothing = unknown_proxmox_facts("token", 0.0, "api", "not asked")
         return HypervisorAndBmcFacts(proxmox=nothing.model_copy(update=known))
 

@@ -94,7 +94,10 @@ def install(top, release=RELEASE, *, image=b"\n", initrd=b"\n"):
 def judged(top, tools=None):
     places = {name: top / name for name in ("boot", "lib", "etc")}
     facts = asked("kernels", "boot_files", "files", tools=tools, **places)
-    update = {"kernels": facts.kernels, "boot_files": facts.kernel_and_initrd_integrity}
+    update = {
+        "kernels": facts.kernels,
+        "kernel_and_initrd_integrity": facts.kernel_and_initrd_integrity,
+    }
     return ask("next_kernel_is_whole", well().model_copy(update=update))
 
 

@@ -17,7 +17,13 @@ from tests.unit.invariants.site import site
 from .boot_script import asked
 from .local import tool
 
-FACT_OF_SECTION = {"labels": "selinux_labels"}
+FACT_OF_SECTION = {
+    "driver_changes": "modprobe_changes_since_boot",
+    "labels": "selinux_labels",
+    "shutdowns": "shutdown_durations_s",
+    "unlock_address": "initrd_ssh_ip_settings",
+    "upgrades": "docker_upgrades",
+}
 
 
 def read(section: str, top: Path, files: Mapping[str, str]) -> HostBootFacts:

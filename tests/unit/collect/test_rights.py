@@ -67,10 +67,20 @@ def seen(top: Path, *names: str) -> HostBootFacts:
             "conditions",
             "systemd/system/app.service",
             "[Service]\nWorkingDirectory={}/app",
-            "conditions",
+            "false_unit_conditions",
         ),
-        ("conditions", "systemd/system/app.service", "[Service]\nExecStart={}/key", "conditions"),
-        ("mount_files", "fstab", "//nas/a /a cifs credentials={}/key 0 0", "mount_files"),
+        (
+            "conditions",
+            "systemd/system/app.service",
+            "[Service]\nExecStart={}/key",
+            "false_unit_conditions",
+        ),
+        (
+            "mount_files",
+            "fstab",
+            "//nas/a /a cifs credentials={}/key 0 0",
+            "fstab_option_files_exist",
+        ),
         ("crypt_keys", "crypttab", "data /dev/null {}/key luks", "crypttab"),
     ],
 )

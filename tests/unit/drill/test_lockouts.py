@@ -23,7 +23,7 @@ def interface(name):
     stanza = InterfaceConfig.model_construct(
         file="/etc/network/interfaces", line=3, name=name, auto=True
     )
-    return {"interfaces": (stanza,), "nics": (Nic.model_construct(name="eth0"),)}
+    return {"ifupdown_interfaces": (stanza,), "nics": (Nic.model_construct(name="eth0"),)}
 
 
 def mount(*options):
@@ -39,9 +39,11 @@ RISKS = {
     "the file system of / was full": {
         "free_space": (FreeSpace(path="/", size=1 << 30, free=0, inodes=0, inodes_free=0),)
     },
-    "root may not log in": {"ssh_login": SshLogin(state="checked", obstacles=(OBSTACLE,))},
+    "root may not log in": {
+        "ssh_login_after_reboot": SshLogin(state="checked", obstacles=(OBSTACLE,))
+    },
     "in /etc/nftables.conf block tcp/22": {
-        "firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
+        "saved_firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
     },
     "configures enp3s0, which does not exist": interface("enp3s0"),
     "the required mount /srv has the invalid option defualts": mount("defualts"),

@@ -49,7 +49,7 @@ def test_names_and_templates_come_from_the_configuration():
 def test_snapshot_marks_templates():
     facts = ProxmoxLook(BootedNode(), SystemClock())()
     assert [row.vmid for row in facts.guests.value if row.template] == [900]
-    assert "qemu/900" not in facts.plans
+    assert "qemu/900" not in facts.next_start_configs
 
 
 @pytest.mark.parametrize(
@@ -58,4 +58,4 @@ def test_snapshot_marks_templates():
 )
 def test_snapshot_has_the_error_of_a_failed_start(status, error):
     facts = ProxmoxLook(BootedNode(status), SystemClock())()
-    assert facts.plans["lxc/200"].start_error.value == error
+    assert facts.next_start_configs["lxc/200"].start_error.value == error

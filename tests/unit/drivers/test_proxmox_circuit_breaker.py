@@ -146,8 +146,11 @@ def test_one_node_that_hangs_leaves_the_facts_of_the_others(
     found = ProxmoxLook(api, SystemClock(), deadline_s=120.0)()
     assert [it.path for it in node.asked if "nodes/hung/qemu/" in it.path] == []
     assert found.hypervisors["pve1"].clock_ahead_s.known
-    assert found.plans["qemu/160"].config.value == {"memory": "512"}
-    for seen in (found.hypervisors["hung"].clock_ahead_s, found.plans["qemu/100"].config):
+    assert found.next_start_configs["qemu/160"].config.value == {"memory": "512"}
+    for seen in (
+        found.hypervisors["hung"].clock_ahead_s,
+        found.next_start_configs["qemu/100"].config,
+    ):
         assert seen.error == "pve1: no answer within 12 s"
     assert found.votes.error is not None, "what was refused says so, and is not late"
     assert "501" in found.votes.error

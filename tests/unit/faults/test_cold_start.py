@@ -255,7 +255,7 @@ def test_cold_start_is_unproven_when_nodes_were_never_off_together(tmp_path: Pat
 
 
 def test_cold_start_manual_recovery_commands_power_on_the_nas_first(tmp_path: Path) -> None:
-    rescue = cold_start("lab").plan(Bench(tmp_path).site).rescue
+    rescue = cold_start("lab").plan(Bench(tmp_path).site).manual_undo_commands
     assert rescue[0] == (
         "curl --user ops -H 'Content-Type: application/json' -d '{\"ResetType\": \"On\"}' "
         "https://10.0.0.211/redfish/v1/Systems/a1/Actions/ComputerSystem.Reset"
@@ -271,7 +271,7 @@ def test_cold_start_manual_recovery_commands_use_ipmitool_for_ipmi_nodes(tmp_pat
         "a1": site.nodes["a1"].model_copy(update={"ipmi": ipmi}),
     }
     bench = Bench(tmp_path, inventory=site.model_copy(update={"nodes": {**site.nodes, **nodes}}))
-    store, _, first = cold_start("lab").plan(bench.site).rescue
+    store, _, first = cold_start("lab").plan(bench.site).manual_undo_commands
     told = "ipmitool -I lanplus -H 10.0.0.220 -p 623 -U ops -a -L OPERATOR chassis power on"
     assert store == told
     assert first.startswith("curl ")

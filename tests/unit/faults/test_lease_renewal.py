@@ -109,7 +109,7 @@ class TestPlan:
         plan = renew_lease("box").plan(site)
         assert plan.state_before == {"invocation": "aaa", "address": HOME, "ends_at": 1090.0}
         assert plan.parameters["unit"] == CLIENT
-        assert plan.needs == ()
+        assert plan.waits_for_subjects == ()
         assert plan.undo == ()
 
     def test_dhcp_renewal_plan_depends_on_the_declared_dhcp_server_and_uses_its_time_limit(
@@ -118,7 +118,7 @@ class TestPlan:
         site, _, _ = site_with()
         dhcp = {"lan": {"address": "10.0.0.9", "interface": "eno1", "budget": "90s"}}
         plan = renew_lease("box").plan(replace(site, inventory=small_site(dhcp=dhcp)))
-        assert (plan.needs, plan.parameters["bound_s"]) == (("dhcp/lan",), 90.0)
+        assert (plan.waits_for_subjects, plan.parameters["bound_s"]) == (("dhcp/lan",), 90.0)
 
     @pytest.mark.parametrize(
         ("lease", "said"),

@@ -116,7 +116,7 @@ def agreeing(**changes: Any) -> SiteFacts:
     whole = facts("first")
     parts: dict[str, Any] = {
         "guests": {**whole.guests, **config("box", **DHCP_CARD), **config("far", **STATIC_CARD)},
-        "reverse": {f"ns/{BOX_AT}": seen(("box.lab.test",), "dns ns")},
+        "reverse_dns_answers": {f"ns/{BOX_AT}": seen(("box.lab.test",), "dns ns")},
         "dhcp": {"far": dhcp()},
         "maas": maas(),
     }

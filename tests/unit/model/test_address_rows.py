@@ -169,7 +169,10 @@ def test_old_dhcp_lease_of_a_guest_without_an_agent_is_no_mismatch_if_it_has_a_h
         None,
         "this lease will expire; a DHCP host entry has the declared address",
     )
-    for changes in ({"declared": seen(())}, {"recorded": seen((entry(deleted=True),))}):
+    for changes in (
+        {"configured_host_entries": seen(())},
+        {"lease_file_host_entries": seen((entry(deleted=True),))},
+    ):
         server = dhcp(**{**old, **changes})
         (cell,) = row(hidden.model_copy(update={"dhcp": {"far": server}})).of("leased")
         assert cell.agrees is False

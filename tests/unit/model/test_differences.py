@@ -164,20 +164,20 @@ ENTRY = HostEntry(
 @pytest.mark.parametrize(
     ("field", "now", "paths"),
     [
-        ("recorded", (), [f"dhcp/far/addresses/{ENTRY.mac}"]),
+        ("lease_file_host_entries", (), [f"dhcp/far/addresses/{ENTRY.mac}"]),
         (
-            "recorded",
+            "lease_file_host_entries",
             (ENTRY.model_copy(update={"deleted": True}),),
             [f"dhcp/far/addresses/{ENTRY.mac}"],
         ),
         (
-            "recorded",
+            "lease_file_host_entries",
             (ENTRY.model_copy(update={"addresses": ("192.0.2.7",)}),),
             [f"dhcp/far/addresses/{ENTRY.mac}"],
         ),
-        ("recorded", (ENTRY.model_copy(update={"line": 9}),), []),
+        ("lease_file_host_entries", (ENTRY.model_copy(update={"line": 9}),), []),
         ("ranges", (), ["dhcp/far/ranges/192.0.2.9-192.0.2.9"]),
-        ("partners", ("two",), ["dhcp/far/partners/two"]),
+        ("failover_partners", ("two",), ["dhcp/far/partners/two"]),
         ("leases", (), []),
     ],
 )

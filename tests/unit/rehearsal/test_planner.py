@@ -183,7 +183,7 @@ def test_capacity_for_restore_tests_is_the_allowed_share_of_a_host_minus_current
 def test_inactive_storage_is_not_used_as_a_restore_target() -> None:
     nodes = cluster().hypervisors
     away = seen((state("local", active=None), state("fast", enabled=False)))
-    changed = nodes["a1"].model_copy(update={"stores": away})
+    changed = nodes["a1"].model_copy(update={"storages": away})
     found = host_capacities(cluster(hypervisors={**nodes, "a1": changed}), Rehearse())
     assert found[0].stores["images"] == {}
 
@@ -203,7 +203,7 @@ def test_restore_plan_chooses_an_opted_in_host_over_a_larger_host_that_has_not_o
 
 def test_refused_restore_quotes_the_error_that_made_host_capacity_unreadable() -> None:
     nodes = cluster().hypervisors
-    away = nodes["a1"].model_copy(update={"stores": lost(error="no answer within 10 s")})
+    away = nodes["a1"].model_copy(update={"storages": lost(error="no answer within 10 s")})
     silent = capacity_errors(cluster(hypervisors={**nodes, "a1": away}))
     assert silent == {"a1": "no answer within 10 s"}
     only = point("maas", readers=("a1",))

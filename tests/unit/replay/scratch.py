@@ -145,7 +145,7 @@ class Rack:
         (card, *_) = (item for item in facts.nics.value or () if item.up and item.addresses)
         nas = str(PVE.machine("nas1").address)
         changed: dict[str, Any] = {
-            "own_name": OwnName(name=machine.name, addresses=own),
+            "hostname_resolution": OwnName(name=machine.name, addresses=own),
             "nics": (card.model_copy(update={"addresses": (str(machine.address),)}),),
             "devices": (_data_disk(machine),),
             "units": (),
@@ -216,9 +216,9 @@ class Rack:
         nodes = {
             name: proxmox_site.hypervisor(
                 name,
-                stores=seen(tuple(proxmox_site.state(store.name) for store in stores)),
+                storages=seen(tuple(proxmox_site.state(store.name) for store in stores)),
                 memory=seen(NodeMemory(total=2176 << 20, used=1 << 30, merged=0)),
-                pools=seen(()),
+                zfs_pools=seen(()),
             )
             for name in HYPERVISORS
         }
@@ -226,10 +226,10 @@ class Rack:
         return proxmox_site.cluster(
             hypervisors=nodes,
             guests=seen(rows, "api resources"),
-            plans={
+            next_start_configs={
                 f"{kind}/{vmid}": proxmox_site.plan(it) for vmid, (_, kind, it) in guests.items()
             },
-            stores=seen(stores, "api storage"),
+            storages=seen(stores, "api storage"),
             content={
                 f"{name}/{store.name}": seen(tuple(self._volumes(name, store)))
                 for name in HYPERVISORS
@@ -237,7 +237,7 @@ class Rack:
             },
             online=seen(dict.fromkeys(HYPERVISORS, True)),
             high_availability=seen(HighAvailability(managed=(), maintenance=(), disarmed=False)),
-            rights=rights,
+            token_privileges=rights,
         )
 
     def _stores(self) -> Iterable[StorageDefinition]:

@@ -69,7 +69,7 @@ def test_network_fault_on_a_node_requires_a_responding_bmc(tmp_path: Path) -> No
 def test_custom_fault_requires_a_bmc_only_if_its_command_or_undo_changes_the_network(
     given: dict[str, object], needed: bool
 ) -> None:
-    lines = {"breaks": "/root/cut", "active_if": "true", "undo": "/root/fix", "undone_if": "true"}
+    lines = {"inject": "/root/cut", "active_if": "true", "undo": "/root/fix", "undone_if": "true"}
     plan = custom_fault("cut", **lines | given)("a1").plan(scripted({"": 0})[0])
     assert plan.needs_out_of_band is needed
 

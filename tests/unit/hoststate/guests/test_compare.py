@@ -105,7 +105,9 @@ def test_guest_is_unproven_if_reading_the_baseline_failed():
 
 def test_drift_check_omits_a_stopped_guest_already_covered_by_the_host_state_comparison():
     before, after = (
-        good().before.model_copy(update={"undeclared": {"a1/101": Observed(source="", value=word)}})
+        good().before.model_copy(
+            update={"undeclared_guest_states": {"a1/101": Observed(source="", value=word)}}
+        )
         for word in ("running", "stopped")
     )
     evidence = replace(good(), before=before, after=after)
