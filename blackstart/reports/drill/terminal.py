@@ -378,7 +378,7 @@ PHASES = {
     "baseline": "waiting for a steady state",
     "inject": "injecting the fault: {}",
     "follow": "injecting the follow-up fault: {}",
-    "hold": "keeping the fault active; time left: {}",
+    "hold": "keeping the fault active: {}",
     "revert": "reverting the fault",
     "recover": "waiting for recovery",
     "judge": "checking the invariants",
