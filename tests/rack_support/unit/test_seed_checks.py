@@ -49,13 +49,19 @@ def composed(secrets: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[st
         written = {
             field: getattr(read, field)
             for field in (
-                *("fstab", "misread", "crypttab", "hosts_file", "interfaces", "staged_network"),
-                *("pinned_names", "resolvers"),
+                *(
+                    "fstab",
+                    "malformed_fstab_lines",
+                    "crypttab",
+                    "hosts_file",
+                    "ifupdown_interfaces",
+                ),
+                *("has_pending_network_config", "pinned_interface_names", "resolvers"),
             )
         }
         forced = (directory / name / "root/etc/systemd/system/emergency.service.d").is_dir()
         found[name] = but(
-            cards=cards(machine),
+            nics=nics(machine),
             hostname_resolution=OwnName(name=name, addresses=(str(machine.address),)),
             # The image's root has no password.
             emergency_shell=EmergencyShell(root_locked=True, forced=forced),
@@ -63,7 +69,7 @@ def composed(secrets: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[st
     return found
 
 
-def cards(machine: Machine) -> tuple[Nic, ...]:
+def nics(machine: Machine) -> tuple[Nic, ...]:
     """The machine's card, and a hypervisor's bridge, which has the address."""
     address = (str(machine.address),)
     bridged = machine.role == "hypervisor"
