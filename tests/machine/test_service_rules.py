@@ -232,7 +232,10 @@ def test_units_that_systemd_rejects_are_reported_with_the_cause(readings):
 
 
 def test_config_validators_run_with_the_arguments_from_the_service_unit(readings):
-    assert (readings[1].refused.value, readings[1].unchecked.value) == (expected(CHECKED), {})
+    assert (readings[1].config_errors.value, readings[1].unchecked_configs.value) == (
+        expected(CHECKED),
+        {},
+    )
 
 
 def test_config_validators_write_nothing_and_start_no_daemon(host, readings):

@@ -149,7 +149,7 @@ def test_workers_read_the_same_and_a_lost_one_hides_nothing(
     assert list(found[HOSTS]) == list(right[HOSTS]) == list(HOSTS_OF_SITE)
     for name, facts in right[HOSTS].items():
         assert found[HOSTS][name].fstab == facts.fstab
-        assert found[HOSTS][name].own_name == facts.hostname_resolution
+        assert found[HOSTS][name].hostname_resolution == facts.hostname_resolution
     assert found[FACTS].hosts["box"].boot_id == right[FACTS].hosts["box"].boot_id
 
     away = unknown_record(HostBootFacts, "ssh", "no route")

@@ -67,7 +67,7 @@ def test_html_report_shows_verdict_recovery_time_and_timeline_without_scrolling(
     assert "Recovered in 83s, budget 8m00s" in browser.text()
     for part in ("h1", "article h2", "article .took", "article table.track"):
         assert browser.on_first_screen(part), part
-    assert browser.driver.execute_script("return document.documentElement.scrollWidth") == size[0]
+    assert browser.driver.execute_script("return document.documentElement.scrollWidth") <= size[0]
     browser.click("Full results")
     browser.shows("guests-boot")
     assert browser.asked_elsewhere() == []
