@@ -561,6 +561,7 @@ class HostState(Record):
     jails: Observed[tuple[str, ...]] = _NOT_READ
     sysctls: Observed[dict[str, str]] = _NOT_READ
     wireguard: Observed[dict[str, str]] = _NOT_READ
+    name_servers: Observed[tuple[str, ...]] = _NOT_READ
     edited: Observed[tuple[str, ...]] = _NOT_READ
     edit_times: Observed[dict[str, float]] = _NOT_READ
     cluster_view: Observed[View] = _NOT_READ
