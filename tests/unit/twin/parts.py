@@ -49,7 +49,8 @@ class LocalStreams:
 
     def __init__(self, path=None):
         self.processes = []
-        self.environment = {**os.environ, "PATH": str(path)} if path else None
+        # A copy, because the reader's thread may start a process while pytest changes os.environ.
+        self.environment = {**os.environ, "PATH": str(path or os.environ["PATH"])}
         self.refuse = False
 
     @contextmanager
@@ -57,13 +58,14 @@ class LocalStreams:
         if self.refuse:
             raise ConnectionRefusedError("Connection refused")
         ours, theirs = socket.socketpair()
-        with theirs:
+        with ours, theirs:
             process = subprocess.Popen(
                 ["/bin/sh", "-c", command], stdin=theirs, stdout=theirs, env=self.environment
             )
-        self.processes.append(process)
-        with process, ours:
-            yield ours
+            theirs.close()
+            self.processes.append(process)
+            with process, ours:  # the process ends when our side closes
+                yield ours
 
 
 @contextmanager
