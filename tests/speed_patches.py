@@ -1,8 +1,9 @@
 """The test suite's speed patches, and all of its uses of other projects' private names.
 
 ``BLACKSTART_SPEED_PATCHES=0`` switches them off; the tests must also pass that way. A patch belongs
-here only if it saves 5% of the fast suite, which has 19,000 tests and takes 325 s on two cores.
-Each saving is the cost of one call on an AMD EPYC virtual machine, times the number of calls:
+here only if it saves 5% of the fast suite, which has 19,000 tests and takes about 6 minutes on two
+cores, or 10 without the patches. Each saving is the cost of one call on an AMD EPYC virtual
+machine, times the number of calls:
 
 - The fork server of ``tests/preloaded.py`` saves at least 2 s of imports for each of more than 100
   commands, and 10 s in each further worker: over 30%.

@@ -318,7 +318,7 @@ class TestWhatATokenIsNotShown:
 
     def test_backup_freshness_is_unproven_when_storage_is_inactive_everywhere(self) -> None:
         places = {key: it for key, it in cluster().volumes_by_storage.items() if "pbs" not in key}
-        given = site(cluster(content=places))
+        given = site(cluster(volumes_by_storage=places))
         assert_unproven(FILES, FRESH, given, "pbs could not be read: it is not active on any node")
 
     def test_backup_freshness_is_unproven_when_the_backup_list_is_unreadable(self) -> None:
@@ -327,7 +327,9 @@ class TestWhatATokenIsNotShown:
             "a1/pbs": lost("api pbs"),
             "a2/pbs": lost("api pbs"),
         }
-        assert_unproven(FILES, FRESH, site(cluster(content=places)), "api pbs: no answer")
+        assert_unproven(
+            FILES, FRESH, site(cluster(volumes_by_storage=places)), "api pbs: no answer"
+        )
 
 
 class TestPointsToRestore:

@@ -204,12 +204,12 @@ class TestUsualSites:
 
     def test_backup_freshness_is_skipped_for_a_guest_without_a_backup_job(self) -> None:
         content = {place: seen(()) for place in cluster().volumes_by_storage}
-        bare = cluster(backup_jobs=seen((), "api backup"), content=content)
+        bare = cluster(backup_jobs=seen((), "api backup"), volumes_by_storage=content)
         check = checks_in("test_backups")["backup_of_the_guest_is_fresh"]
         with pytest.raises(pytest.skip.Exception, match="see guest_is_in_a_backup_job"):
             call(check, cluster_site(bare))
         with pytest.raises(Found, match="there is no backup"):
-            call(check, cluster_site(cluster(content=content)))
+            call(check, cluster_site(cluster(volumes_by_storage=content)))
 
     def test_guest_running_the_dhcp_server_passes_the_check_that_its_ip_survives_a_restart(
         self,

@@ -307,7 +307,7 @@ class TestWhatATokenIsNotShown:
     def test_volume_check_is_unproven_when_the_storage_was_not_listed(self) -> None:
         places = {key: it for key, it in cluster().volumes_by_storage.items() if key != "a1/local"}
         assert_unproven(
-            FILES, VOLUME, site(cluster(content=places)), "local on a1 could not be read"
+            FILES, VOLUME, site(cluster(volumes_by_storage=places)), "local on a1 could not be read"
         )
 
     def test_guest_storage_check_is_unproven_when_storage_state_is_unknown(self) -> None:
@@ -315,7 +315,9 @@ class TestWhatATokenIsNotShown:
 
     def test_efi_check_is_unproven_when_the_volume_list_is_unreadable(self) -> None:
         places = {**cluster().volumes_by_storage, "a1/local": lost("api a1 local")}
-        assert_unproven(FILES, EFI, site(cluster(content=places)), "api a1 local: no answer")
+        assert_unproven(
+            FILES, EFI, site(cluster(volumes_by_storage=places)), "api a1 local: no answer"
+        )
 
     def test_volume_check_passes_without_privileges_when_all_volumes_are_listed(self) -> None:
         call(checks_in(*FILES)[VOLUME], site(content("a1/local", *IN_LOCAL, token_privileges={})))

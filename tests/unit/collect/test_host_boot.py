@@ -57,7 +57,14 @@ def test_this_machine_is_read() -> None:
     assert facts.mount_has_content.value is not None
     assert facts.mount_has_content.value["/"] == "something"
     assert {room.path for room in facts.free_space.value or ()} >= {"/"}
-    for name in ("cards", "devices", "links", "unit_files", "hosts_file", "emergency"):
+    for name in (
+        "nics",
+        "devices",
+        "device_links",
+        "unit_file_states",
+        "hosts_file",
+        "emergency_shell",
+    ):
         assert getattr(facts, name).known, getattr(facts, name).error
 
 

@@ -158,7 +158,9 @@ def test_the_dead_store_is_named_and_the_others_are_known(node: Server, api: Pro
     }
     assert stores.source.startswith("api GET cluster/resources?type=storage; ")
     assert "595 Connection timed out" in stores.source
-    assert [it.volid for it in facts.content["pve1/local"].value or ()] == ["local:iso/debian.iso"]
+    assert [it.volid for it in facts.volumes_by_storage["pve1/local"].value or ()] == [
+        "local:iso/debian.iso"
+    ]
     assert not any("/storage/nas" in line for line in node.lines())
     guard = ProxmoxCluster(api).stores().value
     assert guard is not None
@@ -172,7 +174,7 @@ def test_a_nas_that_has_just_died_is_doubted_and_not_asked(node: Server, api: Pr
     facts = ProxmoxLook(api, SystemClock())()
     stores = facts.hypervisors["pve1"].storages.value or ()
     assert {it.name: it.active for it in stores} == {"nas": None, "nasbackup": None, "local": True}
-    assert list(facts.content) == ["pve1/local"]
+    assert list(facts.volumes_by_storage) == ["pve1/local"]
     assert "595 Connection timed out" in str(ProxmoxCluster(api).stores().error)
 
 

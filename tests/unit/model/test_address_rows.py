@@ -118,7 +118,7 @@ def managed(**changes: Any) -> SiteFacts:
         ),
         (managed(dns_records=seen((record("box.lab.test", "192.0.2.7"),))), "DNS", "192.0.2.7", ""),
         (
-            agreeing(reverse={f"ns/{BOX_AT}": seen(("old.lab.test",))}),
+            agreeing(reverse_dns_answers={f"ns/{BOX_AT}": seen(("old.lab.test",))}),
             "reverse",
             "old.lab.test",
             "at ns",
@@ -183,7 +183,9 @@ def test_reverse_dns_record_with_the_maas_machine_name_counts_as_matching() -> N
     other = {"wiki.lab.test": {"addresses": [BOX_AT]}}
     dns = {"servers": {"ns": {"address": "192.0.2.53"}}, "names": other}
     for name in ("box.lab.test", "wiki.lab.test", "machine.lab.test"):
-        facts = agreeing(reverse={f"ns/{BOX_AT}": seen((name,))}, maas=maas(nodes=seen((MACHINE,))))
+        facts = agreeing(
+            reverse_dns_answers={f"ns/{BOX_AT}": seen((name,))}, maas=maas(nodes=seen((MACHINE,)))
+        )
         site = inventory(dns=dns)
         box = site.guests["box"].model_copy(update={"names": ("wiki.lab.test",)})
         site = site.model_copy(update={"guests": {**site.guests, "box": box}})
@@ -224,7 +226,7 @@ def unknown(found: Row) -> dict[str, Cell]:
         (agreeing(guests={}), "seen", "not read"),
         (agreeing(guests={}), "configured", "not read"),
         (agreeing(dns_answers={}), "DNS", "not read"),
-        (agreeing(reverse={}), "reverse", "not read"),
+        (agreeing(reverse_dns_answers={}), "reverse", "not read"),
         (agreeing(certificates={}), "certificate", "not read"),
     ],
 )

@@ -180,7 +180,9 @@ def test_restore_test_plan_is_unproven_when_a_backup_is_unreadable(typed: Any) -
     assert code == 3
     assert "unproven  box: pbs:backup/vm/101 could not be opened: api extractconfig: 500" in told
     places = {name: lost("api pbs") for name in ("a1/pbs", "a2/pbs")}
-    code, told = typed("box", given=cluster(content={**cluster().volumes_by_storage, **places}))
+    code, told = typed(
+        "box", given=cluster(volumes_by_storage={**cluster().volumes_by_storage, **places})
+    )
     assert (code, "api pbs: no answer" in told) == (3, True)
 
 

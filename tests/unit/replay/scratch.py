@@ -230,7 +230,7 @@ class Rack:
                 f"{kind}/{vmid}": proxmox_site.plan(it) for vmid, (_, kind, it) in guests.items()
             },
             storages=seen(stores, "api storage"),
-            content={
+            volumes_by_storage={
                 f"{name}/{store.name}": seen(tuple(self._volumes(name, store)))
                 for name in HYPERVISORS
                 for store in stores
@@ -267,7 +267,7 @@ class Rack:
                 "host_boot_facts": boots,
                 "proxmox": proxmox,
             },
-            "hypervisor_and_bmc_facts": proxmox_site.readiness(proxmox, files={}),
+            "hypervisor_and_bmc_facts": proxmox_site.readiness(proxmox, host_paths_of_guests={}),
             "host_states": {},
             "boot_graph": boot_graph(boot_inputs(inventory, facts, boots, proxmox)),
         }
