@@ -33,8 +33,8 @@ def _compare_name_servers(
     missing = [server for server in old if server not in new and not (":" in server and new)]
     if missing:
         before, after = ", ".join(missing), ", ".join(new)
-        text = f"the host's own lookups no longer go to {before}; "
-        text += f"its name servers are {after}" if new else "it has no name server"
+        text = f"the host no longer sends its own DNS queries to {before}; "
+        text += f"it now uses {after}" if new else "it has no name server"
         comparison.add_warning("name_servers", text, "host", fix=_FIX, before=before, after=after)
 
 
