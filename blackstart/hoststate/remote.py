@@ -13,7 +13,6 @@ import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +23,8 @@ from blackstart.pace import paced
 
 TIMEOUT_S = paced(240.0)
 _PACKAGE = "blackstart.hoststate.agent"
-_IMPORT = re.compile(r"^from blackstart\.[\w.]+\.(\w+) import", re.MULTILINE)
+_ROOT = Path(__file__).parents[__name__.count(".")]
+_IMPORT = re.compile(r"^from (blackstart\.[\w.]+) import", re.MULTILINE)
 _MARK = "@@report "
 _NO_PYTHON = "no python"
 _BYTECODE = "@@bytecode "
@@ -57,18 +57,26 @@ COMMAND = (
 
 
 def agent_modules(package: str = _PACKAGE) -> dict[str, str]:
-    """Return the agent's modules, in an order in which each imports only earlier ones."""
-    directory = Path(__file__).parent.joinpath(*package.split(".")[2:])
-    files = sorted(directory.glob("[!_]*.py"))
-    texts = {file.stem: file.read_text("utf-8") for file in files}
-    imports = {name: _IMPORT.findall(text) for name, text in texts.items()}
-    imports["main"] = [name for name in texts if name != "main"]
-    return {name: texts[name] for name in TopologicalSorter(imports).static_order()}
+    """Return the source of a program's ``main`` and of all that it imports, by module name.
+
+    Each module imports only earlier ones, so ``main`` is the last.
+    """
+    sources: dict[str, str] = {}
+
+    def add(module: str) -> None:
+        source = (_ROOT / f"{module.replace('.', '/')}.py").read_text("utf-8")
+        for imported in _IMPORT.findall(source):
+            if imported not in sources:
+                add(imported)
+        sources[module] = source
+
+    add(f"{package}.main")
+    return sources
 
 
 @cache
 def _sources(package: str = _PACKAGE) -> str:
-    sources = [(f"{package}.{name}", text) for name, text in agent_modules(package).items()]
+    sources = [*agent_modules(package).items()]
     return base64.b64encode(zlib.compress(json.dumps(sources).encode())).decode()
 
 

@@ -65,7 +65,7 @@ def questions(name, arguments, port):
     "file", sorted(Path(agent.__file__).parent.glob("*.py")), ids=lambda it: it.stem
 )
 def test_every_remote_agent_module_is_uploaded_and_has_valid_python_3_9_syntax(file):
-    assert file.stem in (*remote.agent_modules(), "__init__")
+    assert file.stem == "__init__" or f"{agent.__name__}.{file.stem}" in remote.agent_modules()
     ast.parse(file.read_text(), feature_version=(3, 9))
 
 

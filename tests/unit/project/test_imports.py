@@ -16,7 +16,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[3] / "blackstart"
 
 ORDER = """
-    _compat pace runtime
+    linux _compat pace runtime
     model errors secrets loader ui drivers clusters preconditions hoststate suites probes graph
     collect services faults invariants safety upgrades forecast power checking reports rehearsal
     replay drill twin discover doctor verification monitoring connect simulation rack locate

@@ -1,0 +1,13 @@
+"""Facts about Linux hosts that several features share: each one's command, parser and classes.
+
+- ``cgroups``: the machine, manager and service to which a process belongs
+- ``databases``: database servers and their files
+- ``mounts``: the mount table, and network file systems
+- ``resolvers``: a host's name servers
+- ``systemd``: the properties of units
+- ``virtualisation``: whether a host is a container
+
+These modules do no I/O. They also run on hosts, so they use only Python 3.9's standard library and
+each other. ``hoststate/remote.py`` sends a program those that it imports with
+``from blackstart.linux.MODULE import NAME``.
+"""

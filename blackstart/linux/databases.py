@@ -1,0 +1,121 @@
+"""Recognise database servers and their files. To add a database, add a row to ``ENGINES``."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Engine:
+    """A kind of database server.
+
+    Attributes:
+        name: The name in reports and in stored states.
+        programs: A pattern for its processes' names, which the kernel cuts to 15 characters. It is
+            empty if the server runs under an interpreter's name, such as ``java``.
+        services: A pattern for a word in the names of its units, containers and images.
+        can_query: Whether the agent can measure its databases.
+    """
+
+    name: str
+    programs: str
+    services: str
+    can_query: bool = False
+
+
+ENGINES = (
+    Engine(
+        "PostgreSQL",
+        "postgres|postmaster",
+        r"postgres\w*|postmaster|postgis|pgvecto\w*|timescale\w*",
+        can_query=True,
+    ),
+    Engine("MariaDB", "mariadbd", r"maria\w*", can_query=True),
+    Engine("MySQL", "mysqld", r"mysql\w*|percona", can_query=True),
+    Engine("Redis", "redis-server|valkey-server", "redis|valkey", can_query=True),
+    Engine("389 Directory Server", "ns-slapd", "dirsrv"),
+    Engine("ArangoDB", "arangod", r"arango\w+"),
+    Engine("Cassandra", "", "cassandra"),
+    Engine("ClickHouse", "clickhouse.*", "clickhouse"),
+    Engine("CockroachDB", "cockroach", r"cockroach\w*"),
+    Engine("CouchDB", "", r"couch\w+"),
+    Engine("Dragonfly", "dragonfly", r"dragonfly\w*"),
+    Engine("Elasticsearch", "", "elasticsearch|opensearch"),
+    Engine("etcd", "etcd", "etcd"),
+    Engine("Firebird", "firebird", "firebird"),
+    Engine("InfluxDB", "influxd|influxdb3", r"influx\w*"),
+    Engine("Kafka", "", "kafka"),
+    Engine("KeyDB", "keydb-server", "keydb"),
+    Engine("Loki", "loki", "loki"),
+    Engine("Meilisearch", "meilisearch", "meilisearch"),
+    Engine("MongoDB", "mongod", r"mongo\w*"),
+    Engine("Neo4j", "", "neo4j"),
+    Engine("OpenLDAP", "slapd", "slapd"),
+    Engine("Oracle", "oracle", "oracle"),
+    Engine("Prometheus", "prometheus", "prometheus(?![-_])"),
+    Engine("Qdrant", "qdrant", "qdrant"),
+    Engine("QuestDB", "", "questdb"),
+    Engine("RabbitMQ", "", "rabbitmq"),
+    Engine("RethinkDB", "rethinkdb", "rethinkdb"),
+    Engine("rqlite", "rqlited", "rqlited?"),
+    Engine("RRDtool", "rrdcached", "rrdcached"),
+    Engine("ScyllaDB", "scylla", r"scylla\w*"),
+    Engine("Solr", "", "solr"),
+    Engine("SQL Server", "sqlservr", "mssql|sqlservr"),
+    Engine("SQLite", "sqlite3", "sqlite3"),
+    Engine("SurrealDB", "surreal", r"surreal\w*"),
+    Engine("Typesense", "typesense-serve", "typesense"),
+    Engine("VictoriaMetrics", "victoria-metric", r"victoria-?\w+"),
+    Engine("ZooKeeper", "", "zookeeper"),
+)
+FILE_NAMES = (
+    r"[.](db[0-9]?|sqlite[0-9]?|sqlitedb|s3db|duckdb|accdb|[bfklmt]db|bolt|boltdb|ibd|myd|wt|sst"
+    r"|aof|mdf|ldf|rrd|wal)$|.-(wal|shm|journal)$|/(ibdata|ib_logfile)[0-9]+$|/(pg_)?wal/"
+    r"|/manifest-[0-9]+$"
+)
+"""Matches part of a database file's path in lower case. It has POSIX syntax, for awk."""
+SQLITE_SIGNATURE = b"SQLite format 3\0"
+_SIGNATURES = (
+    (0, SQLITE_SIGNATURE),
+    (0, b"H:2,"),
+    (8, b"DUCK"),
+    (12, b"\x62\x31\x05\x00"),  # Berkeley DB, B-tree
+    (12, b"\x61\x15\x06\x00"),  # Berkeley DB, hash
+    (16, b"\xed\xda\x0c\xed"),  # bbolt
+    (16, b"\xde\xc0\xef\xbe"),  # LMDB
+)
+
+
+def is_database(program: str) -> bool:
+    """Return whether a process with this name is a database server."""
+    return any(re.fullmatch(engine.programs, program) for engine in ENGINES if engine.programs)
+
+
+def queryable_engine(program: str) -> str:
+    """Return the engine's name if the agent can measure a process's databases, or else ``""``."""
+    for engine in ENGINES:
+        if engine.can_query and re.fullmatch(engine.programs, program):
+            return engine.name
+    return ""
+
+
+def suggests_database(name: str) -> bool:
+    """Return whether the name of a unit, container, image or process may be a database's.
+
+    This includes ``wiki-db``, but also ``mongo-express``. Use it to spare a service, and not as
+    the only evidence for a finding.
+    """
+    words = "|".join(engine.services for engine in ENGINES)
+    pattern = rf"(.*[-_.])?({words}|db|database)(?![a-z])"
+    return is_database(name) or re.match(pattern, name, re.IGNORECASE) is not None
+
+
+def is_database_file(path: str) -> bool:
+    """Return whether a path names a database's data file or its write-ahead log."""
+    return re.search(FILE_NAMES, path.lower()) is not None
+
+
+def has_database_signature(header: bytes) -> bool:
+    """Return whether the first 20 bytes of a file are those of an embedded database."""
+    return any(header.startswith(signature, offset) for offset, signature in _SIGNATURES)

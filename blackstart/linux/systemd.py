@@ -1,0 +1,57 @@
+"""Build and parse ``systemctl show``, and pass the names of units to ``systemctl`` safely."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Mapping
+
+
+def show_arguments(properties: Iterable[str], units: Iterable[str]) -> tuple[str, ...]:
+    """Return the command that prints the properties of units, or of patterns such as ``*.path``."""
+    return ("systemctl", "show", f"--property={','.join(properties)}", "--", *units)
+
+
+def parse_blocks(lines: Iterable[str]) -> list[dict[str, str]]:
+    r"""Return the properties of each unit in the output of ``systemctl show``.
+
+    A property that is printed several times, such as ``ExecStart``, has one line for each value.
+
+    >>> parse_blocks(["Id=a.socket", "Listen=80", "Listen=443", "", "Id=b.service"])
+    [{'Id': 'a.socket', 'Listen': '80\n443'}, {'Id': 'b.service'}]
+    """
+    blocks: list[dict[str, str]] = [{}]
+    for line in lines:
+        name, equals, value = line.partition("=")
+        if equals:
+            block = blocks[-1]
+            block[name] = f"{block[name]}\n{value}" if name in block else value
+        elif not line.strip():
+            blocks.append({})
+    return [block for block in blocks if block]
+
+
+def parse_properties(lines: Iterable[str]) -> dict[str, str]:
+    """Return the properties of a single unit; they are empty if nothing was printed."""
+    return next(iter(parse_blocks(lines)), {})
+
+
+def listed_units(properties: Mapping[str, str], *names: str) -> tuple[str, ...]:
+    """Return the units that properties such as ``After`` list, each once.
+
+    systemctl quotes a unit's name if it contains a backslash, and doubles the backslash.
+    """
+    words = (word for name in names for word in properties.get(name, "").split())
+    return tuple(dict.fromkeys(word.strip('"').replace("\\\\", "\\") for word in words))
+
+
+def quote_units(*units: str) -> str:
+    """Return the names of units as the last arguments of a shell command.
+
+    A name may begin with a dash, which ``systemctl`` would take for an option.
+
+    >>> quote_units("web.service"), quote_units("web.service", "-.mount")
+    ('web.service', '-- web.service -.mount')
+    """
+    if any(unit.startswith("-") for unit in units):
+        return shlex.join(["--", *units])
+    return shlex.join(units)
