@@ -22,6 +22,7 @@ from blackstart.model.deadman import DeadMan
 from blackstart.model.fault_parameters import Value
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import stored_keys
+from blackstart.model.service_target import ServiceTarget
 from blackstart.model.ssh_access import ssh_command
 from blackstart.model.steps import Undo
 from blackstart.model.strength import KEY as STRENGTH
@@ -101,6 +102,14 @@ class FaultPlan:
         along = (unit for change in changes for unit in change.get("along", ()))
         return frozenset({*(str(change["unit"]) for change in changes if "unit" in change), *along})
 
+    @property
+    def stopped_services(self) -> frozenset[str]:
+        """The keys of a service fault's target, and of everything that goes down with it."""
+        keys = {*self.stopped_units, *self.parameters.get(AFFECTED, ())}
+        if SERVICE in self.parameters:
+            keys.add(ServiceTarget(self.target, **self.parameters[SERVICE]).key)
+        return frozenset(keys)
+
 
 ONLY_BY_NAME = "only_by_name"
 """The key in ``FaultPlan.parameters`` of the reason why the drill must be selected by name."""
@@ -109,6 +118,8 @@ SERVICE = "service"
 
 Its value is ``ServiceTarget.as_parameter()``.
 """
+AFFECTED = "affected"
+"""The key in ``FaultPlan.parameters`` of the services that go down with the target."""
 PLAN: TypeAdapter[FaultPlan] = TypeAdapter(FaultPlan)
 """Converts plans to and from journal data; invalid data raises ``pydantic.ValidationError``."""
 

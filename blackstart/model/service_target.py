@@ -6,6 +6,16 @@ from dataclasses import dataclass
 from typing import Literal
 
 ServiceKind = Literal["unit", "container"]
+Manager = Literal["systemd", "docker", "podman"]
+_KEY_PREFIXES = {"systemd": "", "docker": "container ", "podman": "podman "}
+
+
+def service_key(name: str, manager: str) -> str:
+    """Return the name that identifies a unit or container among all services of its host.
+
+    Examples are ``nginx.service``, ``container wiki`` for Docker, and ``podman wiki``.
+    """
+    return _KEY_PREFIXES[manager] + name
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +30,11 @@ class ServiceTarget:
     host: str
     name: str
     kind: ServiceKind
+
+    @property
+    def key(self) -> str:
+        """The name that is unique among the services of the host."""
+        return service_key(self.name, "systemd" if self.kind == "unit" else "docker")
 
     @property
     def short_name(self) -> str:
