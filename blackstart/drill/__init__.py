@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from blackstart.drill.clock import DrillAborted, InterruptibleClock
 from blackstart.drill.ending import (
@@ -45,7 +46,8 @@ from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
 from blackstart.faults.base import Fault, FaultPlan, adapt_to_target
 from blackstart.invariants.base import Invariant
-from blackstart.invariants.findings import explain_missing_targets
+from blackstart.invariants.came_back import HostRecord
+from blackstart.invariants.rows import explain_nothing_to_judge, hosts_in_row
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.safety.journal import Journal
@@ -83,6 +85,8 @@ class Drill:
     _suites: tuple[Suite, ...] = ()
     _last_reads: LastReads = field(default_factory=LastReads)
     _assertion_errors: tuple[type[BaseException], ...] = (AssertionError,)
+    _foreseen: tuple[Invariant, ...] = ()
+    """All invariants of the running block, if they are known before its fault."""
 
     @property
     def begun(self) -> bool:
@@ -216,7 +220,7 @@ class Drill:
             raise
         finally:
             block.state, self._run, self.blocks.wrong = "over", None, None
-            self._invariants = []
+            self._invariants, self._foreseen = [], ()
 
     def _lint_block(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> BlockHolds:
         """Lint the block's source before injecting, and return how long it holds the fault.
@@ -233,7 +237,8 @@ class Drill:
         if wrong:
             raise ScenarioError(wrong)
         if foresight is not None and foresight.complete:
-            self._require_targets(block, (*self._invariants, *foresight.invariants), faults[0])
+            self._foreseen = (*self._invariants, *foresight.invariants)
+            self._require_targets(block, self._foreseen, faults[0])
         if foresight is None:
             return BlockHolds()
         certain = [max(seconds, 0.0) for seconds in foresight.holds_s if seconds is not None]
@@ -243,16 +248,23 @@ class Drill:
             return BlockHolds()
         return BlockHolds(float(sum(certain)), is_open)
 
-    def _require_targets(self, block: Block, invariants: Sequence[Invariant], fault: Fault) -> None:
-        """Raise ``Refusal`` if none of the invariants has a target on this site."""
-        lacking = [
-            explain_missing_targets(item, self.inventory, fault.target) for item in invariants
-        ]
-        if invariants and all(lacking):
-            reasons = "; ".join(dict.fromkeys(lacking))
-            raise Refusal(
-                [f"{block.at}: none of the scenario's invariants applies to this site: {reasons}"]
-            )
+    def _require_targets(
+        self,
+        block: Block,
+        invariants: Sequence[Invariant],
+        fault: Fault,
+        baselines: Mapping[str, HostRecord] | None = None,
+    ) -> None:
+        """Raise ``Refusal`` if none of the invariants has a target on this site.
+
+        Until the ``baselines`` are read, any host may have undeclared targets.
+        """
+        hosts = self.site.state_readers or ()
+        if baselines is None and any(hosts_in_row(item, hosts) for item in invariants):
+            return
+        reason = explain_nothing_to_judge(invariants, self.inventory, fault.target, baselines or {})
+        if reason:
+            raise Refusal([f"{block.at}: {reason}"])
 
     @contextmanager
     def _run_phases(
@@ -286,6 +298,7 @@ class Drill:
                 self._suites,
                 holds,
                 self._last_reads.take(),
+                partial(self._require_targets, block, self._foreseen, faults[0]),
             )
             if self.options.plan_only:
                 plan, self._before = admission.plan()

@@ -15,6 +15,7 @@ from blackstart.errors import describe_error
 from blackstart.invariants.base import DrillEvidence, Invariant
 from blackstart.invariants.blast_radius import outages_outside_radius
 from blackstart.invariants.came_back import HostRecord, judge_host
+from blackstart.invariants.findings import explain_missing_targets
 from blackstart.invariants.never_down import never_all_down
 from blackstart.invariants.no_oom_kills import NobodyKilled
 from blackstart.invariants.nothing_else_changed import (
@@ -22,12 +23,18 @@ from blackstart.invariants.nothing_else_changed import (
     is_start_of_guest,
     nothing_else_changed,
 )
+from blackstart.invariants.rows import (
+    ComparedHost,
+    explain_nothing_to_judge,
+    hosts_in_row,
+    judge_row,
+)
 from blackstart.model.differences import Difference, apply_tolerances, compare
 from blackstart.model.facts import SiteFacts
 from blackstart.model.host_comparison import STEP, HostComparison
 from blackstart.model.quantities import format_duration, format_time_left
 from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.model.virtual_addresses import without_virtual
 from blackstart.rehearsal.invariants import CopiesWell
 from blackstart.safety.terms import Note, NoteKind
@@ -128,6 +135,12 @@ class InvariantEvaluator:
             self.log.record_unproven(
                 Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
             )
+        elif any(hosts_in_row(invariant, hosts) for invariant in invariants) and (
+            reason := explain_nothing_to_judge(
+                invariants, evidence.inventory, evidence.target, hosts
+            )
+        ):
+            self.log.record_unproven(Reason.NO_INVARIANTS, evidence.target, reason)
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
         found = differences_after_drill(evidence)
         noted = apply_tolerances(found, evidence.inventory.tolerate, today)
@@ -151,9 +164,21 @@ class InvariantEvaluator:
         if tables:
             self.log.write(STEP, hosts=[table.model_dump(mode="json") for table in tables])
         self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
+        compared = {
+            table.host: ComparedHost(
+                hosts[table.host].before, table.coverage, worst(item.verdict for item in results)
+            )
+            for results, table in judged
+            if results or table.coverage
+        }
         for invariant in invariants:
-            for judgement in self._evaluate_invariant(invariant, evidence):
-                self._report_judgement(judgement)
+            results = self._evaluate_invariant(invariant, evidence)
+            if hosts_in_row(invariant, compared):
+                is_undeclared = explain_missing_targets(
+                    invariant, evidence.inventory, evidence.target
+                )
+                results = judge_row(invariant, () if is_undeclared else results, compared)
+            self.report_judgements(results)
         for judgement in (it for judgements, _ in judged for it in judgements):
             self._report_judgement(judgement)
         for own in (never_all_down(), nothing_else_changed(today)):

@@ -30,6 +30,7 @@ from blackstart.drill.undeclared import add_running_guests_to_plan, with_undecla
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.faults.base import Fault, FaultPlan, Reversibility
+from blackstart.invariants.came_back import HostRecord
 from blackstart.model import strength
 from blackstart.model.closed import is_nas_without_login
 from blackstart.model.deadman import DeadMan
@@ -239,6 +240,7 @@ class Admission:
     suites: Sequence[Suite] = ()
     holds: BlockHolds = field(default_factory=BlockHolds)
     previous: LastReads = field(default_factory=LastReads)
+    check_baselines: Callable[[Mapping[str, HostRecord]], None] = lambda _: None
 
     def plan(self) -> tuple[FaultPlan, SiteFacts]:
         """Run the guards without probing, and return the first fault's plan and the site's facts.
@@ -266,6 +268,7 @@ class Admission:
             end_forecast = self._begin_forecast(plan, before)
             states = HostStates(self.site, self.log)
             states.read_baselines(self.previous)  # before the probes, which its load could disturb
+            self.check_baselines(states.records)
             suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
             conditions = stop_conditions(self.site, self.terms, self.log)
             with clock.watching_abort_conditions(*conditions):

@@ -192,5 +192,5 @@ def _declared_nic_addresses(
 
 
 def addresses_stable() -> AddressesStable:
-    """Require that every guest keeps its MAC and IP address, and DNS and certificates agree."""
+    """Require that hosts and guests keep their addresses, and that DNS and certificates agree."""
     return AddressesStable()

@@ -126,5 +126,5 @@ def _describe_count_mismatch(service: str, containers: tuple[tuple[Container, ..
 
 
 def containers_run() -> ContainersRun:
-    """Require that every Compose project runs the same services on the same data as before."""
+    """Require that every container and declared Compose project runs as before, on its data."""
     return ContainersRun()

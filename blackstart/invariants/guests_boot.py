@@ -99,5 +99,5 @@ class GuestsBoot:
 
 
 def guests_boot(node: str | None = None) -> GuestsBoot:
-    """Require that every guest that should run, on ``node`` if given, boots within its budget."""
+    """Require that every guest that is declared or ran before, on ``node`` if given, boots."""
     return GuestsBoot(node)

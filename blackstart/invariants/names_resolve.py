@@ -102,7 +102,5 @@ def _dns_answer(facts: SiteFacts, server: str, name: str) -> Observed[tuple[str,
 
 
 def names_resolve() -> NamesResolve:
-    """Require that every declared DNS server resolves every declared name to its declared
-    addresses.
-    """
+    """Require that every DNS server answers as before, and resolves the declared names."""
     return NamesResolve()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict
+from blackstart.model.verdict import Judgement, Verdict
 
 
 class Question(StrEnum):
@@ -27,6 +27,20 @@ TITLES = {
     Question.MOUNTS: "mounts respond",
     Question.OTHER: "other services",
 }
+ROW_INVARIANTS = {
+    "guests-boot": Question.GUESTS,
+    "names-resolve": Question.DNS,
+    "containers-run": Question.CONTAINERS,
+    "addresses-stable": Question.ADDRESSES,
+}
+"""The invariants that judge a whole row: its declared targets, and the hosts' compared items."""
+ON_HOST = "on "
+"""The start of the target of their results for a host's compared items."""
+
+
+def repeats_comparison(judgement: Judgement) -> bool:
+    """Return whether a result only sums up a row's items, whose causes ``came-back`` reports."""
+    return judgement.name in ROW_INVARIANTS and judgement.target.startswith(ON_HOST)
 
 
 class Missing(Record):

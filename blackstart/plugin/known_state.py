@@ -8,6 +8,7 @@ import termios
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import filterfalse
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ from blackstart.model.act import COLD_START, REBOOT, Act
 from blackstart.model.fault_table import kind_of
 from blackstart.model.finding import OPEN_FAULT
 from blackstart.model.inventory import Inventory
+from blackstart.model.questions import repeats_comparison
 from blackstart.model.verdict import Verdict
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.summary import Summary, stored_summary
@@ -88,7 +90,7 @@ def remaining_damage(summary: Summary) -> list[str]:
     """Return what a failed drill has left broken. A recovery that was only late leaves nothing."""
     if summary.marks.injected_at is None or summary.verdict is not Verdict.FAIL:
         return []
-    failed = [it for it in summary.invariants if it.verdict is Verdict.FAIL]
+    failed = [*filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))]
     if summary.marks.recovered_at is not None:
         failed = [it for it in failed if it.name in _OF_FINAL_STATE]
     return [f"{it.target}: {it.reason.partition('; ')[0]}" for it in failed]

@@ -13,6 +13,7 @@ from pydantic import ValidationError
 from blackstart.errors import UsageError
 from blackstart.model.finding import Finding
 from blackstart.model.observed import Record
+from blackstart.model.questions import repeats_comparison
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.replay.loading import Case
 from blackstart.replay.model import Key
@@ -54,7 +55,11 @@ class Drilled(Record):
 
     def judgements_with(self, verdict: Verdict) -> dict[Key, Judgement]:
         """Return the judgements with this verdict, by invariant and target."""
-        return {(it.name, it.target): it for it in self.judged if it.verdict is verdict}
+        return {
+            (item.name, item.target): item
+            for item in self.judged
+            if item.verdict is verdict and not repeats_comparison(item)
+        }
 
 
 class _Healthy(Record):

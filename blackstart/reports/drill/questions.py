@@ -9,7 +9,7 @@ from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.coverage import Coverage
 from blackstart.model.fault_table import kind_of
 from blackstart.model.host_comparison import COPY_OF, HostComparison
-from blackstart.model.questions import Question
+from blackstart.model.questions import ROW_INVARIANTS, Question, repeats_comparison
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import fault_took_effect, recovery_times_of
@@ -18,10 +18,7 @@ from blackstart.reports.drill.summary import Summary
 from blackstart.reports.questions import Item, Measurements, Return, Row
 
 COUNTED = {
-    "guests-boot": Question.GUESTS,
-    "names-resolve": Question.DNS,
-    "containers-run": Question.CONTAINERS,
-    "addresses-stable": Question.ADDRESSES,
+    **ROW_INVARIANTS,
     "virtual-addresses-held": Question.ADDRESSES,
     "mounts-answer": Question.MOUNTS,
     "services-answer": Question.OTHER,
@@ -49,15 +46,16 @@ def rows_of_drill(recorded: Recorded, summary: Summary) -> tuple[Row, ...]:
         return ()
     measured = Measurements()
     hosts = [host for host in summary.hosts if not host.host.startswith(COPY_OF)]
+    declared = [item for item in summary.invariants if not repeats_comparison(item)]
     measured.declared.update(
         COUNTED[name]
-        for name, _ in {(judgement.name, judgement.target) for judgement in summary.invariants}
+        for name, _ in {(judgement.name, judgement.target) for judgement in declared}
         if name in COUNTED
     )
     for host in hosts:
         _add_host(measured, summary, host)
     for table in (COUNTED, SUPPORTING):
-        for judgement in summary.invariants:
+        for judgement in declared:
             if judgement.name in table and judgement.verdict is not Verdict.PASS:
                 item = _declared_item(recorded, judgement, table[judgement.name])
                 if not any(map(item.is_reported_by, measured.items)):
