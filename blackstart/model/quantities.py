@@ -1,4 +1,4 @@
-"""Parses and formats durations such as ``90s``, ``5m`` and ``2h``."""
+"""Parses and formats durations such as ``90s``, ``5min`` and ``2h30m``."""
 
 from __future__ import annotations
 
@@ -7,26 +7,33 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, Field
 
-_DURATION = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*(ms|s|m|h|d)")
-_UNIT_S = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
+_UNIT_S = {
+    **dict.fromkeys(("ms", "msec"), 0.001),
+    **dict.fromkeys(("s", "sec", "second", "seconds"), 1.0),
+    **dict.fromkeys(("m", "min", "minute", "minutes"), 60.0),
+    **dict.fromkeys(("h", "hr", "hour", "hours"), 3600.0),
+    **dict.fromkeys(("d", "day", "days"), 86400.0),
+    **dict.fromkeys(("w", "week", "weeks"), 7 * 86400.0),
+}
+"""The units of systemd.time(7), from milliseconds to weeks."""
+_TERM = rf"([0-9]+(?:\.[0-9]+)?)\s*({'|'.join(sorted(_UNIT_S, key=len, reverse=True))})"
 
 LONGEST_S = 366 * 86400.0
-PATTERN = rf"^\s*{_DURATION.pattern}\s*$"
+PATTERN = rf"^\s*(?:{_TERM}\s*)+$"
 Written = Annotated[str, Field(pattern=PATTERN, examples=["90s", "5m", "2h"])]
 """A duration in the inventory's JSON schema."""
 
 
 def parse_duration(text: object) -> float:
-    """Parse ``90s``, ``5m``, ``1.5h``, ``2d`` or ``200ms`` into seconds.
+    """Parse ``90s``, ``5m``, ``1.5h``, ``200ms``, ``2m30s`` or ``1h 5min`` into seconds.
 
-    Raises ``ValueError`` if the unit is missing or the duration exceeds a year.
+    Raises ``ValueError`` if a unit is missing or the duration exceeds a year.
     """
-    match = _DURATION.fullmatch(text.strip()) if isinstance(text, str) else None
-    if match is None:
+    if not isinstance(text, str) or not re.fullmatch(PATTERN, text):
         raise ValueError(
             f"{text!r} is not a duration; write a number and a unit, such as 90s or 5m"
         )
-    seconds = float(match[1]) * _UNIT_S[match[2]]
+    seconds = sum(float(number) * _UNIT_S[unit] for number, unit in re.findall(_TERM, text))
     if seconds > LONGEST_S:
         raise ValueError(f"{text!r} is longer than a year; write a shorter duration")
     return seconds

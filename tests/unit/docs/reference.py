@@ -27,7 +27,7 @@ An inventory is one YAML file that describes one site. `blackstart discover` wri
 `inventory/example-homelab.yaml` is a full example.
 
 - Unknown keys are errors.
-- Every duration needs a unit: `90s`, `5m`, `2h`, `8d`.
+- Every duration needs a unit: `90s`, `5m`, `2h`, `8d`. `2m30s` and `5min` also work.
 - Secrets and key files are given as references: `env:NAME` for an environment variable, or
   `file:/path` for a file.
 - The file may be at most {MAX_BYTES // 1024} KiB, enough for about 2500 guests on one line each.
