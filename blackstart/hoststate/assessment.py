@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 from typing import Literal
 
-from blackstart.hoststate.causes import group_by_cause, owner_of
+from blackstart.hoststate.causes import Cause, group_by_cause, owner_of
 from blackstart.hoststate.changes import (
     ANY_CONTAINER,
     STOPPED,
@@ -50,6 +50,7 @@ class Loss:
         explanation: The problem's text, with the log line and the edited files that explain it.
         is_pending: Whether it is still starting, so that only a later read can decide.
         expired: The ``tolerate:`` entry that covered it until it expired.
+        other_paths: The paths of the other ports, units and containers among its consequences.
         onset: How far into a drill's outage it began.
     """
 
@@ -61,6 +62,7 @@ class Loss:
     expired: Tolerance | None
     log: tuple[str, ...] = ()
     onset: str = ""
+    other_paths: tuple[str, ...] = ()
 
     @property
     def status(self) -> Status:
@@ -85,10 +87,12 @@ class Loss:
     @property
     def evidence(self) -> tuple[str, ...]:
         """Return all consequences, the end of the log, and how to tolerate the loss."""
+        noun = "paths" if self.other_paths else "path"
+        paths = ", ".join(f"'{path}'" for path in (self.path, *self.other_paths))
         return (
             *(f"{_relation(it, self.problem)}: {it.text}" for it in self.consequences),
             *(f"log: {line}" for line in self.log[-EVIDENCE_LINES:]),
-            f"if it is intended, add to `tolerate:` the path '{self.path}'",
+            f"if it is intended, add to `tolerate:` the {noun} {paths}",
         )
 
 
@@ -284,9 +288,32 @@ def _is_of_another_port(problem: Problem, cause: Problem | None) -> bool:
     return problem.owner == cause.owner and problem.port not in ("", cause.port)
 
 
+def _is_peer_port(problem: Problem, cause: Problem | None) -> bool:
+    return problem.part == "ports" and _is_of_another_port(problem, cause)
+
+
 def _relation(problem: Problem, cause: Problem | None) -> str:
-    is_peer = problem.part == "ports" and _is_of_another_port(problem, cause)
-    return "likewise" if is_peer else "as a result"
+    return "likewise" if _is_peer_port(problem, cause) else "as a result"
+
+
+def _covering_problems(problem: Problem, cause: Cause) -> Iterator[Problem]:
+    """Yield the problems whose ``tolerate:`` entries cover one problem of a cause.
+
+    A unit covers what follows from it, but not other units that require it. A port covers the same
+    number of its service in the other protocol, but no other number.
+    """
+    yield problem
+    if problem.part in _PROCESSES:
+        return
+    group, parent = (cause.problem, *cause.consequences), cause.problem
+    ports = {other.port: other for other in group if other.part == "ports"}
+    if _is_of_another_port(problem, parent):
+        parent = ports.get(problem.port, parent)
+    yield parent
+    number = parent.port.partition("/")[0]
+    for key, other in ports.items():
+        if _is_peer_port(other, parent) and key.partition("/")[0] == number:
+            yield other
 
 
 def describe_consequences(problems: Sequence[Problem], cause: Problem | None = None) -> str:
@@ -340,14 +367,9 @@ def assess(  # noqa: PLR0913
 
     remaining, tolerated = [], []
     for cause in group_by_cause((*changes.lost, *changes.pending), before):
-        ports = {it.port: it for it in cause.consequences if it.part == "ports"}
         for problem in (cause.problem, *cause.consequences):
-            parent = cause.problem
-            if _is_of_another_port(problem, parent):
-                parent = ports.get(problem.port, parent)
-            # A tolerated unit covers what follows from it, but not other units that require it.
-            inherited = None if problem.part in _PROCESSES else valid_entry(parent)
-            if entry := valid_entry(problem) or inherited:
+            entries = map(valid_entry, _covering_problems(problem, cause))
+            if entry := next(filter(None, entries), None):
                 tolerated.append((problem, entry.reason))
             else:
                 remaining.append(problem)
@@ -359,6 +381,11 @@ def assess(  # noqa: PLR0913
             explanation=explain(it.problem, (), before, after),
             is_pending=it.problem in changes.pending,
             expired=find_tolerance(host, it.problem, tolerate, today),
+            other_paths=tuple(
+                path_of(host, other)
+                for other in it.consequences
+                if other.part in _PROCESSES or _is_peer_port(other, it.problem)
+            ),
         )
         for it in group_by_cause(remaining, before)
     )

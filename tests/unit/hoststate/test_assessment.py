@@ -1,5 +1,6 @@
 """From two states to a host's verdict: unread parts, ``tolerate:`` entries and the table."""
 
+import re
 from datetime import date
 
 import pytest
@@ -314,3 +315,59 @@ def test_loss_quotes_a_logged_command_without_its_password(line):
     (loss,) = result.with_logs({"a.service": log}).losses
     assert line[:14] in loss.reason
     assert "tulips" not in " ".join((loss.reason, *loss.evidence))
+
+
+def listening(boot_id, owners):
+    """Return a host whose units all run, and that has a listener for each port of ``owners``."""
+    listeners = {
+        port: Listener(program=name, unit=f"{name}.service", addresses=("192.0.2.10",))
+        for port, name in owners.items()
+    }
+    running = units({"dnsmasq.service": unit(), "unbound.service": unit()})
+    return state(**boot(boot_id), **running, ports=Ports(listeners=listeners))
+
+
+def printed_paths(before, after):
+    lines = (line for loss in assess("box", before, after).losses for line in loss.evidence)
+    return re.findall(r"'(hosts/[^']+)'", " ".join(lines))
+
+
+def untolerated(before, after, paths):
+    result = assess("box", before, after, tolerate=[*map(entry, paths)], today=TODAY)
+    return [lost.subject for loss in result.losses for lost in (loss.problem, *loss.consequences)]
+
+
+@pytest.mark.parametrize("ports", [("53/tcp", "53/udp"), ("53/tcp", "53/udp", "67/udp")])
+def test_printed_paths_tolerate_all_ports_of_a_finding(ports):
+    before, after = listening("first", dict.fromkeys(ports, "dnsmasq")), listening("second", {})
+    paths = printed_paths(before, after)
+    assert paths == [f"hosts/box/ports/{port}" for port in ports]
+    assert untolerated(before, after, paths) == []
+
+
+def test_printed_paths_tolerate_the_units_that_require_a_failed_one():
+    def host(*status):
+        web = unit(*status, requires=("db.service",))
+        return state(**units({"db.service": unit(*status), "web.service": web}))
+
+    before, after = host(), host("failed", "failed")
+    assert len(assess("box", before, after).losses) == 1
+    assert untolerated(before, after, printed_paths(before, after)) == []
+
+
+@pytest.mark.parametrize("tolerated", ["53/tcp", "53/udp"])
+@pytest.mark.parametrize("other", ["25/tcp", "67/udp"])
+def test_tolerated_port_covers_only_its_own_number_in_the_other_protocol(tolerated, other):
+    before = listening("first", dict.fromkeys((other, "53/tcp", "53/udp"), "dnsmasq"))
+    assert untolerated(before, listening("second", {}), [f"hosts/box/ports/{tolerated}"]) == [other]
+
+
+@pytest.mark.parametrize(
+    ("udp_owner", "remaining"),
+    [("unbound", {}), ("dnsmasq", {"53/tcp": "dnsmasq"})],
+    ids=["another service", "the tolerated port still listens"],
+)
+def test_other_protocol_is_covered_only_if_one_service_lost_both(udp_owner, remaining):
+    before = listening("first", {"53/tcp": "dnsmasq", "53/udp": udp_owner})
+    after = listening("second", remaining)
+    assert untolerated(before, after, ["hosts/box/ports/53/tcp"]) == ["53/udp"]
