@@ -84,7 +84,7 @@ def compare_cluster(before: Cluster, present: Sequence[Cluster]) -> ClusterChang
     missing, unread = [], []
     for member in before.members:
         now = after.find(member)
-        if member.health is not Health.HEALTHY or (now and now.health is not Health.UNKNOWN):
+        if member.is_impaired or member.is_unread or (now and not now.is_unread):
             continue
         reasons = errors or [spot.text for spot in after.blindspots if now]
         name, key = f"{before.noun} {before.label(member)}", member_key(before, member)
@@ -94,7 +94,9 @@ def compare_cluster(before: Cluster, present: Sequence[Cluster]) -> ClusterChang
             text = f"{name} is no longer part of {before.title}"
             fix = label_fix_with_machine(member.machine, member.fix)
             missing.append(Damage(key, text, fix, member.host, member=member))
-    gaps = (f"{before.title}: {spot.text}" for spot in before.blindspots if _has_gap(before))
+    gaps = [f"{before.title}: {spot.text}" for spot in before.blindspots if _has_gap(before)]
+    unconfirmed = (member for member in after.members if member.is_unconfirmed)
+    gaps += (f"{before.title}: {after.describe(member)}" for member in unconfirmed)
     return ClusterChanges((*missing, *damage), (*_moves(before, after),), (*unread,), (*gaps,))
 
 
@@ -132,7 +134,7 @@ def _may_hide(report: Cluster, before: Cluster) -> bool:
 
 def _has_gap(cluster: Cluster) -> bool:
     is_alone = not cluster.lists_all_members and len(cluster.members) == 1
-    return is_alone or any(member.health is Health.UNKNOWN for member in cluster.members)
+    return is_alone or any(member.is_unread for member in cluster.members)
 
 
 def _moves(before: Cluster, after: Cluster) -> Iterator[Move]:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import Section
-from blackstart.model.cluster import Cluster, View
+from blackstart.model.cluster import Blindspot, Cluster, Health, Member, View
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 
@@ -34,6 +34,7 @@ class ClusterKind:
         ports: The usual ports of the servers to which its sections send requests. The inventory's
             ``compare:`` can forbid those.
         guard: The guard that refuses a drill while such a cluster is degraded.
+        failover_managers: The ``View.software`` that can promote a standby of such a cluster.
     """
 
     name: str
@@ -46,3 +47,18 @@ class ClusterKind:
     varying_items: tuple[str, ...] = ()
     ports: tuple[int, ...] = ()
     guard: str = REDUNDANCY_GUARD
+    failover_managers: tuple[str, ...] = ()
+
+
+def unjudged_cluster(kind: str, name: str, title: str, gap: Blindspot, units: Lines) -> Cluster:
+    """Return the report of a member that runs on this machine, and whose status is unavailable."""
+    return Cluster(
+        kind=kind,
+        name=name,
+        id=name,
+        title=title,
+        noun=f"{title} on",
+        members=(Member(is_local=True, health=Health.UNKNOWN, units=units),),
+        lists_all_members=False,
+        blindspots=(gap,),
+    )

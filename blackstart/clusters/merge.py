@@ -119,7 +119,7 @@ def _skeleton(known: Cluster) -> Cluster:
         member.model_copy(
             update={"health": Health.UNKNOWN, "problem": "", "is_local": False}
             | {"holds": (), "running": (), "settings": {}, "entries": None, "hazard": ""}
-            | {"copies": {}}
+            | {"copies": {}, "is_unconfirmed": False}
         )
         for member in known.members
     )
@@ -165,6 +165,7 @@ def _combine(reports: Sequence[Cluster], silent: set[str]) -> Cluster:
             "blindspots": tuple({it.text: it for own in reports for it in own.blindspots}.values()),
             "is_dormant": all(report.is_dormant for report in reports),
             "lists_all_members": any(report.lists_all_members for report in reports),
+            "failover_managers": _union(report.failover_managers for report in reports),
             "error": "; ".join(report.error for report in reports if report.error),
             "viewers": tuple({it.name: it for own in reports for it in own.viewers}.values()),
         }
@@ -187,9 +188,12 @@ def _combine_resource(reports: Sequence[Resource]) -> Resource:
 
 def _combine_member(reports: Sequence[Member], silent: set[str]) -> Member:
     """Keep the most severe report. Only about its resources is a member's own report decisive."""
-    worst = max(reports, key=lambda it: (_SEVERITY.index(it.health), it.is_local))
+    worst = max(
+        reports,
+        key=lambda report: (_SEVERITY.index(report.health), report.is_unconfirmed, report.is_local),
+    )
     own = [report for report in reports if report.is_local]
-    informed = [report for report in own if report.health is not Health.UNKNOWN] or reports
+    informed = [report for report in own if not report.is_unread] or reports
     host = next((report.host for report in reports if report.host), "")
     # A member may not know that it has no vote, as with an asynchronous standby.
     has_no_vote = any(not it.votes and it.health is not Health.UNKNOWN for it in reports)
@@ -208,6 +212,7 @@ def _combine_member(reports: Sequence[Member], silent: set[str]) -> Member:
         update |= report.model_dump(include={"entries", "hazard", "hazard_fix"})
     if worst.health is Health.UNKNOWN and host in silent:
         update |= {"health": Health.UNHEALTHY, "problem": "does not answer", "holds": ()}
+        update["is_unconfirmed"] = False
     return worst.model_copy(update=update)
 
 

@@ -10,7 +10,7 @@ from blackstart.clusters.merge import merge
 from blackstart.clusters.rules import is_damaged
 from blackstart.clusters.script import NAMES, cluster_sections, parse_view
 from blackstart.drivers import sections
-from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.base import ClusterViews, CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_shell import HypervisorRunner
 from blackstart.errors import DriverError
@@ -96,6 +96,24 @@ class ViewReader:
             runner.forget(name)
             raise
         return parse_view(answers)
+
+
+def read_with_peers(
+    reader: ClusterViews,
+    views: dict[str, View],
+    machines: Collection[str],
+    services: Collection[str] = (),
+) -> None:
+    """Add these machines to the ``views``, and all others if one of them may be a member.
+
+    One of their ``services`` that looks standalone may be a primary, which only its replica names.
+    """
+    views |= reader.read({*machines} - views.keys())
+    reports = (report for view in views.values() for report in view.clusters)
+    is_server = any(member.stops_with(services) for report in reports for member in report.members)
+    is_member = any(not cluster.is_within_host for cluster in merge(reader.inventory, views))
+    if (is_member or is_server) and (others := {*reader.machines} - views.keys()):
+        views |= reader.survey(views | reader.read(others))[0]
 
 
 def _has_quiet_host(cluster: Cluster) -> bool:

@@ -7,16 +7,17 @@ peers is dormant, so it counts only if another machine names it, or if it was a 
 from __future__ import annotations
 
 import glob
-import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network
 
+from blackstart.clusters.owners import FUNCTIONS, Output
 from blackstart.drivers.sections import Section, ShellFile, shell_section
 from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
 from blackstart.model.families import address_or_none
 
 PRIMARY = "primary"
+FAILOVER = "failover"
+"""The key of the defect that a failover in progress is."""
 MAX_LAG_S = 60
 """A replica that is further behind is catching up. Less is the ordinary lag of a busy server."""
 _SH = ShellFile(__file__)
@@ -24,74 +25,17 @@ _SH = ShellFile(__file__)
 
 def replication_section(name: str, script: str) -> Section:
     """Build a kind's section, which may call the functions in ``replication.sh``."""
-    return shell_section(name, 20, _SH("functions") + script)
-
-
-@dataclass
-class Output:
-    """The lines about one server, by their first word."""
-
-    lines: dict[str, list[str]] = field(default_factory=dict)
-
-    def __contains__(self, tag: str) -> bool:
-        return tag in self.lines
-
-    def all(self, tag: str) -> list[str]:
-        """Return the lines that have a tag, without it."""
-        return self.lines.get(tag, [])
-
-    def last(self, tag: str) -> str:
-        """Return the last line that has a tag, or an empty string."""
-        return "".join(self.all(tag)[-1:])
-
-    @property
-    def is_running(self) -> bool:
-        """Whether the server has a process."""
-        return self.last("server") == "running"
-
-    @property
-    def owner(self) -> str:
-        """The server's unit or container, as a host's state names it; empty if it is unknown."""
-        if "container" not in self:
-            return self.last("unit")
-        name, _, service = self.last("name").lstrip("/").partition(" ")
-        key = service if service.strip("/") else name
-        return f"container {key}" if key else ""
-
-    @property
-    def log_command(self) -> str:
-        """The command that shows the server's log, if there is one."""
-        if "container" in self:
-            engine, container = self.last("container").split()
-            return f"{engine} logs --tail 50 {container[:12]}"
-        if "logfile" in self and not self.last("logfile").endswith(" (deleted)"):
-            return shlex.join(["tail", "-n", "50", self.last("logfile")])
-        if "unit" in self:
-            return shlex.join(["journalctl", "-b", "-n", "50", "-u", self.last("unit")])
-        return ""
-
-    def is_on_container_network(self, peer: Member) -> bool:
-        """Return whether a peer is a neighbour of the server's container, and so not a machine."""
-        address = address_or_none(peer.addresses[0])
-        networks = map(_parse_network, self.all("network"))
-        return address is not None and any(address in network for network in networks)
-
-
-def _parse_network(route: str) -> IPv4Network:
-    """Parse the destination and mask of a line in /proc/net/route, of a little-endian host."""
-    address, mask = (IPv4Address(bytes.fromhex(word)[::-1]) for word in route.split())
-    return IPv4Network(f"{address}/{mask}", strict=False)
+    return shell_section(name, 20, FUNCTIONS + _SH("functions") + script)
 
 
 def split_servers(lines: Iterable[str]) -> list[Output]:
     """Split a section's output at each ``server`` line."""
     servers: list[Output] = []
     for line in filter(None, lines):
-        tag, _, text = line.partition(" ")
-        if tag == "server":
+        if line.startswith("server "):
             servers.append(Output())
-        servers[-1].lines.setdefault(tag, []).append(text.strip())
-    return servers
+        servers[-1].add(line)
+    return [server for server in servers if not server.location.is_foreign]
 
 
 def peer(address: str, health: Health, problem: str = "", instance: str = "") -> Member:
@@ -105,15 +49,17 @@ def instance_at(port: str, default: str) -> str:
     return "" if port in ("", default) else f"port {port}"
 
 
-@dataclass
+@dataclass(eq=False)
 class Server:
     """One server's part in a replication.
 
     Attributes:
         engine: Its name in messages, and in the ``databases`` part of a host's state.
         name: The ``name`` of its cluster.
+        default_port: The port that ``instance`` omits; empty if its peers do not report ports.
         sources: The servers that it replicates from; those that it is connected to are healthy.
         replicas: The servers that replicate from it now.
+        is_followed: Whether it counts as a member even if none of its replicas can be identified.
         is_read_only: Whether it refuses writes.
         needed: How many servers a write needs, including the primary.
         details: Further fields of its ``Member``.
@@ -123,9 +69,11 @@ class Server:
     engine: str
     name: str = ""
     instance: str = ""
-    health: Health = Health.HEALTHY
+    default_port: str = ""
+    health: Health = Health.UNKNOWN
     problem: str = ""
     is_primary: bool = False
+    is_followed: bool = False
     is_read_only: bool = False
     sources: list[Member] = field(default_factory=list)
     replicas: list[Member] = field(default_factory=list)
@@ -136,9 +84,15 @@ class Server:
     details: dict[str, object] = field(default_factory=dict)
 
     def report(self, health: Health, problem: str) -> None:
-        """Record a problem, unless a more severe one is known."""
+        """Record a problem, unless a more severe one is known. ``UNKNOWN`` means unconfirmed."""
         if self.health is not Health.UNHEALTHY:
             self.health, self.problem = health, problem
+
+    @property
+    def published(self) -> set[str]:
+        """The ``instance`` for each port of the machine that leads to the server's container."""
+        ports = (word.partition("=")[2] for word in self.output.last("published").split())
+        return {self.default_port and instance_at(port, self.default_port) for port in ports}
 
     @property
     def member(self) -> Member:
@@ -147,11 +101,12 @@ class Server:
             is_local=True,
             instance=self.instance,
             health=self.health,
+            is_unconfirmed=self.health is Health.UNKNOWN and bool(self.problem),
             problem=self.problem,
             fix=self.output.log_command,
             retry_s=self.retry_s,
             holds=(PRIMARY,) if self.is_primary else (),
-            units=tuple(self.output.all("unit")),
+            units=self.output.services,
         ).model_copy(update=self.details)
 
     @property
@@ -168,11 +123,7 @@ class Server:
 
     def as_cluster(self, kind: str) -> Cluster:
         """Return the server's report on its cluster."""
-        peers = [
-            member
-            for member in (*self.sources, *self.replicas)
-            if not self.output.is_on_container_network(member)
-        ]
+        peers = (*self.sources, *self.replicas)
         role = Resource(
             name=PRIMARY,
             title=f"the primary role of {self.engine}",
@@ -198,25 +149,9 @@ class Server:
             resources=(role,),
             defects=(*self.defects, *refusals),
             blindspots=(self.blindspot,) if self.blindspot else (),
-            is_dormant=not peers,
+            is_dormant=not (peers or self.is_followed),
+            failover_managers=tuple(self.output.all("manager")),
         )
-
-
-def without_bystanders(reports: Iterable[tuple[Output, Cluster]]) -> Iterator[Cluster]:
-    """Yield a machine's reports, except of servers that would be mistaken for another one.
-
-    Containers share their inner port, and a restored copy shares its system identifier. Among such
-    servers, those with peers are the members; if none has any, the machine's own server is.
-    """
-    groups: dict[tuple[str, str], list[tuple[Output, Cluster]]] = {}
-    for output, cluster in reports:
-        groups.setdefault((cluster.name, cluster.members[0].instance), []).append((output, cluster))
-    for group in groups.values():
-        ranks = [
-            (not cluster.is_dormant, cluster.is_dormant and "container" not in output)
-            for output, cluster in group
-        ]
-        yield from (item[1] for item, rank in zip(group, ranks, strict=True) if rank == max(ranks))
 
 
 def describe_lag(size: int) -> str:

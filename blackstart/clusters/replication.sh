@@ -17,41 +17,24 @@ servers() {
 }
 # `begin PID` starts the report on a server, and sets $root, $engine and $container. It fails for
 # the server of a guest or pod, and for one that this user may not inspect.
-# shellcheck disable=SC2034,SC3013 # the kinds use the variables; dash, BusyBox and bash have -ef
+# shellcheck disable=SC2154,SC3013 # owners.sh sets $engine; dash, BusyBox and bash have -ef
 begin() {
-    root=/proc/$1/root engine='' container='' group=''
+    root=/proc/$1/root
     [ -d "$root/" ] || return 1
-    while read -r line; do
-        case $line in 0::/?* | *:name=systemd:/?*) group=$line ;; esac
-    done <"/proc/$1/cgroup"
-    if ! [ "/proc/$1/ns/pid" -ef /proc/self/ns/pid ]; then
-        case $group in
-        */lxc[./]* | */kubepods* | */incus.* | */machine.slice/machine-*) return 1 ;;
-        */docker[-/]*) engine=docker container=${group##*/docker[-/]} ;;
-        */libpod-*) engine=podman container=${group##*/libpod-} ;;
-        *) return 1 ;;
-        esac
-        container=${container#payload-}; container=${container%%[./]*}
-    fi
+    find_owner "$1"
+    [ -n "$engine" ] || [ "/proc/$1/ns/pid" -ef /proc/self/ns/pid ] || return 1
     echo 'server running'
     report_owner "$1"
 }
+# shellcheck disable=SC3013
 report_owner() {
-    if [ -n "$engine" ]; then
-        echo "container $engine $container"
-    else
-        case $group in *.service) echo "unit ${group##*/}" ;; esac
-    fi
+    print_owner
+    awk 'FNR == 1 { file++ } /32 host LOCAL/ && !seen[file, last]++ { print tag, last } { last = $2 }' \
+        tag=address "/proc/$1/net/fib_trie" tag=host-address /proc/self/net/fib_trie
     [ "/proc/$1/ns/net" -ef /proc/self/ns/net ] || while read -r _ to via _ _ _ _ mask _; do
         [ "$via" != 00000000 ] || [ "$to" = 00000000 ] || echo "network $to $mask"
     done <"/proc/$1/net/route"
     return 0
-}
-# `name_container` prints the name and the Compose service of the server's container, if it has one.
-name_container() {
-    label='{{index .Config.Labels "com.docker.compose'
-    [ -z "$engine" ] || timeout 5 "$engine" inspect "$container" \
-        -f "name {{.Name}} $label.project\"}}/$label.service\"}}"
 }
 # `begin_stopped UNIT...` starts the report on a stopped server, if one of its units should run.
 begin_stopped() {

@@ -31,12 +31,16 @@ class MemberLossOutcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Ruling:
-    """The outcome for one cluster, with a sentence that explains it and the remedy."""
+    """The outcome for one cluster, with a sentence that explains it and the remedy.
+
+    ``is_unconfirmed`` marks an ``UNSEEN`` one that depends on a member without evidence of health.
+    """
 
     cluster: Cluster
     outcome: MemberLossOutcome
     text: str
     fix: str = ""
+    is_unconfirmed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,11 +146,11 @@ def may_be_held_unseen(cluster: Cluster, resource: Resource) -> bool:
 def members_on_machines(
     cluster: Cluster, machines: Collection[str], units: Collection[str] = ()
 ) -> list[Member]:
-    """Return the members on these machines; with ``units``, only the members of those units."""
+    """Return the members on these machines; with ``units``, only those of these services."""
     return [
         member
         for member in cluster.members
-        if member.host in machines and (not units or not {*units}.isdisjoint(member.units))
+        if member.host in machines and (not units or member.stops_with(units))
     ]
 
 
@@ -163,7 +167,10 @@ def rulings_for(
 
 def can_lose(cluster: Cluster, lost: Sequence[Member]) -> Ruling:
     """Decide whether a cluster keeps working without some of its members."""
-    names = join_names(member.machine for member in lost)
+    remaining = {member.machine for member in cluster.members if member not in lost}
+    names = join_names(
+        cluster.label(member) if member.machine in remaining else member.machine for member in lost
+    )
     answers = [it for it in cluster.stop_answers if it.host in {member.host for member in lost}]
     unanswered = [answer.reason for answer in answers if answer.is_safe is None]
     if unanswered or (cluster.error and _has_unseen_member(cluster)):
@@ -181,7 +188,7 @@ def _ask_or_count_members(
     cluster: Cluster, lost: Sequence[Member], names: str, answers: Sequence[StopAnswer]
 ) -> Ruling:
     """Decide by the vendor's answers if there are any, and otherwise by votes."""
-    if all(member.health is Health.UNHEALTHY for member in lost):
+    if all(member.health is Health.UNHEALTHY and not member.holds for member in lost):
         text = f"{cluster.title} loses nothing with {names}: {cluster.describe(lost[0])}"
         return Ruling(cluster, MemberLossOutcome.SAFE, text)
     if refusals := [answer.reason for answer in answers if not answer.is_safe]:
@@ -213,7 +220,7 @@ def _refused(cluster: Cluster, lost: Sequence[Member], text: str) -> Ruling:
 
 
 def _has_unseen_member(cluster: Cluster) -> bool:
-    return any(member.health is Health.UNKNOWN for member in cluster.members)
+    return any(member.is_unread for member in cluster.members)
 
 
 def _damage_elsewhere(cluster: Cluster, lost: Sequence[Member]) -> list[Damage]:
@@ -230,14 +237,14 @@ def _count_votes(cluster: Cluster, lost: Sequence[Member], names: str) -> Ruling
         f"without {names}, {cluster.title} has {healthy} of {total} {unit} left and needs "
         f"{cluster.needed}"
     )
-    if healthy >= cluster.needed:
+    if healthy + sum(member.votes for member in unseen) >= cluster.needed:
         if any(defect.reduces_redundancy for defect in cluster.defects):
             return _refused(cluster, lost, f"{cluster.title} may stop without {names}")
+        if healthy < cluster.needed:
+            return _depends_on(cluster, unseen, names)
+        if unseen:
+            text += f" (the health of {join_names(map(cluster.label, unseen))} is unknown)"
         return Ruling(cluster, MemberLossOutcome.SAFE, text)
-    if healthy + sum(member.votes for member in unseen) >= cluster.needed:
-        whom = join_names(map(cluster.label, unseen))
-        state = f"{whom} {'is' if len(unseen) == 1 else 'are'} healthy"
-        return _unseen(cluster, f"{cluster.title} can lose {names} only if {state}")
     if sum(member.votes for member in others) >= cluster.needed:
         impaired = [it for it in _damage_elsewhere(cluster, lost) if it.member]
         return _degraded(cluster, impaired, text)
@@ -268,6 +275,16 @@ def _count_copies(cluster: Cluster, lost: Sequence[Member], names: str) -> Rulin
         titles[_NAMED_VOLUMES:] = [f"{len(titles) - _NAMED_VOLUMES} more volumes"]
     text = f"without {names}, {cluster.title} has no replica of {join_names(titles)}"
     return Ruling(cluster, MemberLossOutcome.NOT_REDUNDANT, text, _ADD_REPLICA)
+
+
+def _depends_on(cluster: Cluster, unseen: Sequence[Member], names: str) -> Ruling:
+    whom = f"{join_names(map(cluster.label, unseen))} {'is' if len(unseen) == 1 else 'are'}"
+    text = f"{cluster.title} can lose {names} only if {whom} healthy"
+    if not (unconfirmed := [member for member in unseen if member.is_unconfirmed]):
+        return _unseen(cluster, text)
+    text += f": {'; '.join(map(cluster.describe, unconfirmed))}"
+    fix = "; ".join(label_fix_with_machine(member.machine, member.fix) for member in unconfirmed)
+    return Ruling(cluster, MemberLossOutcome.UNSEEN, text, fix, is_unconfirmed=True)
 
 
 def _unseen(cluster: Cluster, text: str) -> Ruling:

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from blackstart.clusters.kind import ClusterKind
 from blackstart.clusters.kinds import all_kinds
+from blackstart.clusters.software import PROGRAMS, parse_software
 from blackstart.drivers.sections import (
     Section,
     SectionOutput,
@@ -27,7 +28,11 @@ _NO_REQUESTS = Blindspot(
     fix="allow them in the inventory's `compare:`, and leave out --no-state",
 )
 _SH = ShellFile(__file__)
-_DETECTION = builtin_section("cluster_detection", _SH("detection"), source="the clusters' status")
+_DETECTION = builtin_section(
+    "cluster_detection",
+    _SH("detection", PROGRAMS=" ".join(PROGRAMS), PATTERN="|".join(PROGRAMS)),
+    source="the clusters' status",
+)
 NAMES = shell_section("cluster_names", 10, _SH("names"))
 """Prints a machine's boot id, host name and addresses, for a script that has no other source."""
 
@@ -63,7 +68,10 @@ def parse_view(answers: Mapping[str, SectionOutput]) -> View:
     """Return a machine's view. A kind whose commands failed has a cluster with an ``error``."""
     clusters = [it for kind in all_kinds().values() for it in _parse_kind(kind, answers)]
     lines = answers.get(NAMES.name, SectionOutput()).lines
-    return View(clusters=tuple(clusters), boot_id="".join(lines[:1]), names=lines[1:])
+    software = parse_software(answers.get(_DETECTION.name, SectionOutput()).lines)
+    return View(
+        clusters=tuple(clusters), software=software, boot_id="".join(lines[:1]), names=lines[1:]
+    )
 
 
 def _parse_kind(kind: ClusterKind, answers: Mapping[str, SectionOutput]) -> Iterator[Cluster]:

@@ -13,6 +13,15 @@ $program
     done
     return 1
 }
+# shellcheck disable=SC2013 # these paths have no spaces
+if runs @PROGRAMS@; then
+    for cluster_path in $(grep -Elsx '@PATTERN@' /proc/[0-9]*/comm); do
+        read -r program <"$cluster_path" || continue
+        echo "process $program $(sed -n 's/^0:://p' "${cluster_path%comm}cgroup")"
+    done 2>/dev/null
+fi
+case $cluster_programs in *drbd_w_*) echo 'software DRBD' ;; esac
+if runs dockerd && [ -e /var/lib/docker/swarm/docker-state.json ]; then echo 'software Docker Swarm'; fi
 
 #: names
 read -r line </proc/sys/kernel/random/boot_id; echo "$line"

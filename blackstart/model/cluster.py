@@ -8,10 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from enum import StrEnum
+from fnmatch import fnmatchcase
 
 from pydantic import Field, TypeAdapter
 
 from blackstart.model.observed import Record
+from blackstart.model.service_target import service_key
+
+_DOCKER_UNITS = frozenset({"docker.service", "snap.docker.dockerd.service"})
 
 
 class Health(StrEnum):
@@ -33,16 +37,19 @@ class Member(Record):
     Attributes:
         name: The cluster's name for the member's machine, if it has one.
         instance: Distinguishes the members on one machine, such as ``osd.2`` or a disk's slot.
+            It is one of the ``units`` where nothing else does.
         noun: Replaces the cluster's ``noun`` for a member of another sort, such as an arbiter.
         addresses: The addresses and host names at which its peers reach it.
         is_local: Whether it runs on the machine that reports it.
         host: Its node or guest in the inventory. ``merge`` finds it; empty if there is none.
+        is_unconfirmed: Whether its health is ``UNKNOWN`` although it was seen, with its resources,
+            because nothing shows that it could take over.
         problem: Unless it is healthy, the rest of a sentence: "does not answer". That of a
             recovering member shows the progress.
         fix: A command to run on the member's machine.
         retry_s: If it is unhealthy, the longest that it waits before it tries again by itself.
         holds: The names of the resources that it has now.
-        units: The systemd units that provide it.
+        units: The units and containers that provide it, by their ``service_key``.
         running: All services that run on its machine, if some may follow a resource.
         settings: Values on which all members must agree. They are never secrets.
         entries: How many entries it holds that neither expire nor may be evicted, if that is known.
@@ -59,6 +66,7 @@ class Member(Record):
     is_local: bool = False
     host: str = ""
     health: Health
+    is_unconfirmed: bool = False
     problem: str = ""
     fix: str = ""
     retry_s: float = 0.0
@@ -82,12 +90,35 @@ class Member(Record):
         """Whether it is known not to do its part now."""
         return self.health in (Health.RECOVERING, Health.UNHEALTHY)
 
+    @property
+    def is_unread(self) -> bool:
+        """Whether neither its health nor its resources are known."""
+        return self.health is Health.UNKNOWN and not self.is_unconfirmed
+
+    def as_unconfirmed(self, problem: str, fix: str) -> Member:
+        """Return a copy that does not count as healthy. The ``fix`` produces the evidence."""
+        update = {"health": Health.UNKNOWN, "is_unconfirmed": True, "problem": problem, "fix": fix}
+        return self.model_copy(update=update)
+
+    def runs_in(self, *engines: str) -> bool:
+        """Return whether it runs in a container of one of these engines."""
+        prefixes = tuple(service_key("", engine) for engine in engines)
+        return any(unit.startswith(prefixes) for unit in self.units)
+
+    def stops_with(self, services: Collection[str]) -> bool:
+        """Return whether it goes down with one of these services of its machine."""
+        if self.runs_in("docker") and not _DOCKER_UNITS.isdisjoint(services):
+            return True
+        return any(fnmatchcase(service, unit) for service in services for unit in self.units)
+
     def is_same_as(self, other: Member) -> bool:
         """Return whether two reports about one cluster describe the same member."""
-        if self.instance != other.instance:
-            return False
+        is_same_instance = self.instance == other.instance
         if self.host and other.host:
-            return self.host == other.host
+            is_same_service = self.instance in other.units or other.instance in self.units
+            return self.host == other.host and (is_same_instance or is_same_service)
+        if not (is_same_instance or self.instance in self.units or other.instance in other.units):
+            return False
         return not ({self.name, *self.addresses} - {""}).isdisjoint({other.name, *other.addresses})
 
 
@@ -183,6 +214,7 @@ class Cluster(Record):
         is_estimate: Whether the report is inferred from totals. A member's report replaces it.
         lists_all_members: False if a member cannot see its peers.
         consequences: Patterns of a host's losses that follow if its member is impaired.
+        failover_managers: The software that a member knows to promote standbys, such as Patroni.
         error: Why a machine that runs a member could not report on the cluster.
     """
 
@@ -204,6 +236,7 @@ class Cluster(Record):
     is_estimate: bool = False
     lists_all_members: bool = True
     consequences: tuple[str, ...] = ()
+    failover_managers: tuple[str, ...] = ()
     error: str = ""
     viewers: tuple[Viewer, ...] = ()
 
@@ -253,12 +286,26 @@ class View(Record):
     """What one machine reports about the clusters to which it belongs.
 
     ``names`` are its host name and addresses. With an ``error``, the machine could not be read.
+    ``software`` names the further cluster software that it runs; see ``clusters.software``.
     """
 
     clusters: tuple[Cluster, ...] = ()
+    software: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
     boot_id: str = ""
     error: str = ""
+
+
+class ExclusiveRole(Record):
+    """The role of a primary, which the ``managers`` may give to a standby while it is down.
+
+    The ``machines`` are those that can report whether that has happened.
+    """
+
+    holder: Member
+    cluster: Cluster
+    managers: tuple[str, ...]
+    machines: tuple[str, ...]
 
 
 class HostClusters(Record):

@@ -17,8 +17,8 @@ from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.safety.private import private_directory, write_private
 
 STATES = VERIFIED / "before-upgrade"
-FORMAT = 4
-"""Formats 1 to 3 lack some fields, which all have defaults."""
+FORMAT = 5
+"""Formats 1 to 4 lack some fields, which all have defaults."""
 
 
 class KeptState(Record):

@@ -9,19 +9,19 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from blackstart.clusters.colocated import link_servers
 from blackstart.clusters.kind import ClusterKind, Lines
+from blackstart.clusters.owners import Output
 from blackstart.clusters.replication import (
     MAX_LAG_S,
-    Output,
     Server,
     instance_at,
     peer,
     replication_section,
     split_servers,
-    without_bystanders,
 )
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.cluster import Blindspot, Cluster, Health, Member, Resource
+from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
 
 NAME = "mysql"
 OPTION_FILE = "/etc/blackstart/mysql.cnf"
@@ -61,6 +61,7 @@ _LOCKED = Blindspot(
     "machine or in its container, with mode 600",
 )
 _ANY_NUMBER = 99
+_COMPONENT = "component"
 _Row = dict[str, str]
 
 
@@ -138,13 +139,18 @@ def _replicas(status: _Status) -> list[Member]:
     if not any(hosts) and len(status.dump_hosts) == len(hosts) and len({*ports}) == 1:
         hosts = [*status.dump_hosts]
     pairs = zip(hosts, ports, strict=True)
-    return [_peer(host, port, Health.HEALTHY) for host, port in pairs if host]
+    problem = "is connected, but only its own status shows whether it applies the changes"
+    fix = f"let blackstart log in there, and use {OPTION_FILE} if the status needs a password"
+    replicas = (_peer(host, port, Health.UNKNOWN) for host, port in pairs if host)
+    return [replica.as_unconfirmed(problem, fix) for replica in replicas]
 
 
 def _read_server(output: Output, status: _Status | None) -> Server:
     port = status.variables["port"] if status else output.last("option-port")
-    server = Server(output, output.last("flavour"), instance=instance_at(port, _PORT))
+    instance = instance_at(port, _PORT)
+    server = Server(output, output.last("flavour"), instance=instance, default_port=_PORT)
     if status:
+        server.health = Health.HEALTHY
         for channel in status.channels:
             _read_channel(server, channel)
         server.replicas = _replicas(status)
@@ -161,7 +167,7 @@ def _read_server(output: Output, status: _Status | None) -> Server:
         server.is_primary = not server.sources
     else:
         failed = Blindspot(text="the client could not read the status", fix=output.log_command)
-        server.health, server.blindspot = Health.UNKNOWN, _LOCKED if "locked" in output else failed
+        server.blindspot = _LOCKED if "locked" in output else failed
     return server
 
 
@@ -188,7 +194,8 @@ def _with_mutual_roles(cluster: Cluster, server: Server) -> Cluster:
     own, *peers = cluster.members
     holds = (mutual.name,) if server.is_read_only else (mutual.name, writer.name)
     # A passive server cannot tell whether a peer that is not read accepts writes.
-    unseen = (member.model_copy(update={"health": Health.UNKNOWN}) for member in peers)
+    unread = {"health": Health.UNKNOWN, "is_unconfirmed": False, "problem": ""}
+    unseen = (member.model_copy(update=unread) for member in peers)
     return cluster.model_copy(
         update={
             "members": (own.model_copy(update={"holds": holds}), *unseen),
@@ -230,59 +237,82 @@ def _galera_peers(configured: Sequence[str], present: Sequence[str]) -> Iterator
             yield peer(address, Health.HEALTHY)
 
 
-def _read_galera(server: Server, status: _Status | None) -> Iterator[Cluster]:
-    """Yield the Galera cluster of a node. It needs a majority, as a node may leave by a crash."""
+def _starts_new_cluster(output: Output, running_url: str) -> bool:
+    """Return whether a node's next start has an empty address, which bootstraps a cluster."""
+    arguments, options = output.all("argument-address"), output.all("option-wsrep_cluster_address")
+    # A container keeps its arguments. Those of a unit may be left over from the bootstrap.
+    urls = arguments if arguments and "container" in output else [*options, *arguments]
+    return not any(map(_galera_addresses, urls or [running_url])) and bool(urls or running_url)
+
+
+def _read_galera(server: Server, status: _Status | None) -> Server | None:
+    """Return a server as a node of Galera. That needs a majority, as a node may crash."""
     output, variables = server.output, status.variables if status else {}
     is_on = variables.get("wsrep_on", "") if status else output.last("option-wsrep_on")
     if is_on.upper() not in ("ON", "1") or "grastate" not in output:
-        return
+        return None
     url = variables.get("wsrep_cluster_address") or output.last("option-wsrep_cluster_address")
     configured = _galera_addresses(url)
-    health, problem = _galera_node(variables) if status else (server.health, server.problem)
-    is_primary = variables.get("wsrep_cluster_status") == "Primary"
-    size = int(variables["wsrep_cluster_size"]) if is_primary else 0
-    endpoints = variables["wsrep_incoming_addresses"].split(",") if is_primary else []
-    peers = _galera_peers(configured, [*map(_strip_port, endpoints)])
+    node = Server(output, "Galera", name="galera", blindspot=server.blindspot)
+    node.report(*(_galera_node(variables) if status else (server.health, server.problem)))
+    node.is_primary = variables.get("wsrep_cluster_status") == "Primary"
+    size = int(variables["wsrep_cluster_size"]) if node.is_primary else 0
+    endpoints = variables["wsrep_incoming_addresses"].split(",") if node.is_primary else []
+    node.sources = [*_galera_peers(configured, [*map(_strip_port, endpoints)])]
+    node.needed = max(len(configured), size) // 2 + 1
     # Each primary component has one node with the index 0, so two of them are a split brain.
-    is_first = is_primary and variables["wsrep_local_index"] == "0"
+    is_first = node.is_primary and variables["wsrep_local_index"] == "0"
+    node.details["holds"] = (_COMPONENT,) if is_first else ()
+    # Only the size shows that a node is missing if the lists cannot be compared.
+    if node.needed == size < len(configured) and not any(own.is_impaired for own in node.sources):
+        text = f"only {size} of Galera's {len(configured)} nodes are in the primary component"
+        fix = "start the missing nodes"
+        node.defects.append(Defect(key="size", text=text, fix=fix, reduces_redundancy=True))
+    if _starts_new_cluster(output, url):
+        node.details |= {
+            "hazard": "has an empty wsrep_cluster_address, so it would not rejoin the other nodes",
+            "hazard_fix": "list all nodes after gcomm:// in its wsrep_cluster_address",
+        }
+    return node
+
+
+def _galera_cluster(node: Server) -> Cluster:
     component = Resource(
-        name="component",
+        name=_COMPONENT,
         title="the lead of Galera's primary component",
         fix="find the node with the latest data, back up the others, and let them join it",
-        has_remote_holder=is_primary and not is_first,
+        has_remote_holder=node.is_primary and not node.member.holds,
     )
-    own = server.member.model_copy(
-        update={"instance": "", "health": health, "problem": problem, "retry_s": 0.0}
-        | {"holds": (component.name,) if is_first else ()}
-    )
-    remote = (member for member in peers if not output.is_on_container_network(member))
-    yield Cluster(
+    return Cluster(
         kind=NAME,
-        name="galera",
+        name=node.name,
         title="the Galera cluster",
         noun="Galera on",
-        members=(own, *remote),
-        needed=max(len(configured), size) // 2 + 1,
+        members=(node.member, *node.sources),
+        needed=node.needed,
         needs_quorum=True,
         resources=(component,),
-        blindspots=(server.blindspot,) if server.blindspot else (),
-        is_dormant=max(len(configured), size) < 2,
+        defects=tuple(node.defects),
+        blindspots=(node.blindspot,) if node.blindspot else (),
+        is_dormant=node.needed < 2,
     )
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
-    reports = []
+    statuses = {}
     for output in split_servers(sections[NAME]):
         status = _parse_status(output) if "field" in output and "failed" not in output else None
-        server = _read_server(output, status)
+        statuses[_read_server(output, status)] = status
+    nodes = [node for entry in statuses.items() if (node := _read_galera(*entry))]
+    link_servers([*nodes, *statuses])
+    yield from map(_galera_cluster, nodes)
+    for server, status in statuses.items():
         cluster = server.as_cluster(NAME)
         if status and status.is_mutual:
             cluster = _with_mutual_roles(cluster, server)
-        elif "replica" in output:
+        elif "replica" in server.output:
             cluster = cluster.model_copy(update={"is_dormant": False, "lists_all_members": False})
-        reports.append((output, cluster))
-        yield from _read_galera(server, status)
-    yield from without_bystanders(reports)
+        yield cluster
 
 
 _SCRIPT = _SH(
@@ -299,4 +329,5 @@ KIND = ClusterKind(
     sections=(replication_section(NAME, _SCRIPT),),
     parse=_parse,
     ports=(3306,),
+    failover_managers=("MaxScale", "orchestrator", "replication-manager", "Pacemaker"),
 )

@@ -75,11 +75,11 @@ for pid in $(servers mariadbd mysqld); do
     [ -n "$engine" ] || has_native=1
     [ ! -f "/proc/$pid/fd/2" ] || echo "logfile $(readlink "/proc/$pid/fd/2")"
     describe "/proc/$pid/cwd"
+    tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's/^--wsrep.cluster.address=/argument-address /p'
     socket=$(find_socket)
     if [ -z "$socket" ]; then
         echo 'starting'
     elif choose_login; then
-        name_container
         # The texts of errors stay on the host, because they quote statements and rows.
         query | sed -nE 's/^ *(@FIELDS@): /field \1 /p
             s/^ERROR (1045|1698|1227).*/locked/p; s/^ERROR.*/failed/p'

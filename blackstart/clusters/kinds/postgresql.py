@@ -11,16 +11,16 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 
+from blackstart.clusters.colocated import link_servers
 from blackstart.clusters.kind import ClusterKind, Lines
+from blackstart.clusters.owners import Output
 from blackstart.clusters.replication import (
     MAX_LAG_S,
-    Output,
     Server,
     describe_lag,
     peer,
     replication_section,
     split_servers,
-    without_bystanders,
 )
 from blackstart.drivers.sections import ShellFile
 from blackstart.model.cluster import Blindspot, Cluster, Defect, Health
@@ -95,7 +95,7 @@ def _read_standby(server: Server) -> None:
         if is_late and delay == "0":
             server.report(Health.RECOVERING, describe_lag(int(size)))
     elif wait == "RecoveryApplyDelay":
-        pass  # After a start, a delayed standby connects only when it has applied its own WAL.
+        server.report(Health.UNKNOWN, "connects only when it has applied its delayed WAL")
     elif not server.sources:
         server.report(Health.UNHEALTHY, "is a standby without a primary_conninfo")
     elif wait in _WAITS_FOR_WAL:
@@ -118,6 +118,7 @@ def _count_synchronous(output: Output) -> int:
 
 def _read_status(server: Server) -> None:
     in_recovery, read_only = server.output.last("role").split()
+    server.health = Health.HEALTHY
     server.is_primary, server.is_read_only = in_recovery == "f", read_only == "on"
     synchronous, asynchronous = _count_synchronous(server.output), []
     for line in server.output.all("sender"):
@@ -126,7 +127,7 @@ def _read_status(server: Server) -> None:
             synchronous -= sync_state in ("sync", "quorum")
             continue
         replica = peer(address, Health.HEALTHY)
-        if state == "catchup":
+        if state != "streaming":
             replica = peer(address, Health.RECOVERING, describe_lag(int(size)))
         server.replicas.append(replica)
         if sync_state == "async":
@@ -171,17 +172,18 @@ def _read_server(output: Output) -> Server:
     elif "role" in output and "failed" not in output:
         _read_status(server)
     elif is_standby:
-        server.health, server.blindspot = Health.UNKNOWN, _blindspot(output)
+        server.blindspot = _blindspot(output)
     else:
         server.is_primary = True
+        server.health = Health.HEALTHY if state == "ready" else Health.UNKNOWN
         server.blindspot = _blindspot(output) if "locked" in output or "failed" in output else None
     return server
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
-    return without_bystanders(
-        (output, _read_server(output).as_cluster(NAME)) for output in split_servers(sections[NAME])
-    )
+    servers = [*map(_read_server, split_servers(sections[NAME]))]
+    link_servers(servers)
+    return (server.as_cluster(NAME) for server in servers)
 
 
 # Before version 15, psql prints only the last result of each option.
@@ -195,4 +197,5 @@ KIND = ClusterKind(
     ),
     parse=_parse,
     ports=(5432,),
+    failover_managers=("Patroni", "repmgr", "pg_auto_failover", "Pgpool-II", "Stolon", "Pacemaker"),
 )

@@ -5,13 +5,15 @@
 # The titles of a server's processes show whether it replicates.
 postgresql_replicates() {
     for pg_file in /var/lib/postgres*/*/standby.signal /var/lib/postgresql/*/*/standby.signal \
-        /var/lib/pgsql/data/standby.signal /var/lib/pgsql/*/data/standby.signal; do
+        /var/lib/pgsql/data/standby.signal /var/lib/pgsql/*/data/standby.signal \
+        /etc/patroni.y*ml /etc/patroni/*.y*ml; do
         [ ! -e "$pg_file" ] || return 0
     done
     runs postgres postmaster || return 1
     for pg_file in /proc/[0-9]*/comm; do
         read -r pg_title <"$pg_file" || continue
         case $pg_title in postgres | postmaster) ;; *) continue ;; esac
+        [ ! -e "${pg_file%comm}cwd/patroni.dynamic.json" ] || return 0
         read -r pg_title <"${pg_file%comm}cmdline"
         case $pg_title in *': walsender '* | *': startup'*) return 0 ;; esac
     done
@@ -25,6 +27,7 @@ postgresql_replicates 2>/dev/null
 describe() {
     echo "identifier $(od -An -N8 -tu8 "$1/global/pg_control")"
     [ ! -e "$1/standby.signal" ] || echo 'standby'
+    [ ! -e "$1/patroni.dynamic.json" ] || echo 'manager Patroni'
     sed -n '/^[[:space:]]*primary_conninfo/p' "$2/postgresql.conf" "$2"/conf.d/*.conf \
         "$1/postgresql.auto.conf" | sed -nE "\$!d
         s/^[^']*'/ /; s/\"//g; s/[\\]{2}[\\']'//g; s/[\\']'/\"/g; s/'.*//
@@ -73,7 +76,6 @@ for pid in $(servers postgres postmaster); do
         tail -n 12 "/proc/$pid/fd/2" | grep -Eo @REASONS@ | sed 's/^/reason /'
     fi
     [ -z "$engine" ] || [ -n "$titles" ] || continue
-    name_container
     uid=$(stat -c %u "$data/") gid=$(stat -c %g "$data/")
     account=$(awk -F: -v uid="$uid" '$3 == uid { print $1; exit }' "$root/etc/passwd")
     user=$(tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^POSTGRES_USER=//p')
@@ -86,13 +88,23 @@ for pid in $(servers postgres postmaster); do
         echo "locked $user"
     fi
 done
-for data in /var/lib/postgres*/* /var/lib/postgresql/*/* /var/lib/pgsql/data /var/lib/pgsql/*/data; do
+# Patroni starts the server itself, so the server's own unit is disabled.
+managed=$(sed -nE 's/^ +data_dir: *["'\'']?([^"'\'' ]+).*/\1/p' /etc/patroni.y*ml /etc/patroni/*.y*ml)
+begin_managed() {
+    [ -e "$data/patroni.dynamic.json" ] || [ -e "$data/standby.signal" ] || return 1
+    begin_stopped "patroni@$version-${data##*/}.service" patroni.service pgautofailover.service
+}
+for data in /var/lib/postgres*/* /var/lib/postgresql/*/* /var/lib/pgsql/data /var/lib/pgsql/*/data \
+    $managed; do
     [ -e "$data/global/pg_control" ] || continue
     # shellcheck disable=SC3013 # dash, BusyBox and bash all have -ef
     for path in $running; do ! [ "$path" -ef "$data" ] || continue 2; done
+    running="$running $data"
     version=${data%/*}; version=${version##*/}
     config=/etc/postgresql/$version/${data##*/}
-    if [ -d "$config" ]; then
+    if begin_managed; then
+        [ -d "$config" ] || config=$data
+    elif [ -d "$config" ]; then
         ! grep -Eq '^(manual|disabled)' "$config/start.conf" || continue
         begin_stopped "postgresql@$version-${data##*/}.service" postgresql.service || continue
         echo "logfile /var/log/postgresql/postgresql-$version-${data##*/}.log"

@@ -9,18 +9,20 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 
-from blackstart.clusters.kind import ClusterKind, Lines
+from blackstart.clusters.colocated import link_servers
+from blackstart.clusters.kind import ClusterKind, Lines, unjudged_cluster
+from blackstart.clusters.owners import Output
 from blackstart.clusters.replication import (
-    Output,
+    FAILOVER,
     Server,
     instance_at,
     peer,
     replication_section,
     split_servers,
-    without_bystanders,
 )
+from blackstart.clusters.software import SENTINEL
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.cluster import Blindspot, Cluster, Health, Member
+from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member
 
 NAME = "redis"
 ENGINE = "Redis"
@@ -41,6 +43,9 @@ _LOCKED = Blindspot(
 _UNREACHABLE = Blindspot(
     text="Redis does not answer on a TCP port without TLS",
     fix="let it listen on a `port` of the loopback address, and install bash",
+)
+_SHARDED = Blindspot(
+    text="its slots and failover are not judged", fix="check `CLUSTER INFO` before you begin"
 )
 
 
@@ -78,31 +83,45 @@ def _read_replica(server: Server, info: Mapping[str, str]) -> None:
         _report_unlinked(server, source)
 
 
+def _keeps_keys(output: Output) -> bool:
+    return output.last("eviction").startswith(("noeviction", "volatile"))
+
+
 def _count_keys(output: Output, info: Mapping[str, str]) -> int | None:
     """Return the number of keys that do not expire, or ``None`` for a cache that evicts any key."""
-    if not output.last("eviction").startswith(("noeviction", "volatile")):
+    if not _keeps_keys(output):
         return None
     counts = (_KEYSPACE.match(text) for key, text in info.items() if key.startswith("db"))
     return sum(int(count[1]) - int(count[2]) for count in counts if count)
 
 
-def _read_data(server: Server, info: Mapping[str, str], *, has_sentinel: bool) -> None:
+def _report_unsaved(server: Server, detail: str) -> None:
+    """Record the hazard. Sentinels do not remove it: a primary can restart before they notice."""
+    server.details |= {
+        "hazard": "is a primary that saves nothing, so it would restart empty and erase the "
+        f"keys of its replicas ({detail})",
+        "hazard_fix": "in redis-cli, run CONFIG SET appendonly yes, and then "
+        + (
+            "add `--appendonly yes` to the container's command"
+            if "container" in server.output
+            else "CONFIG REWRITE"
+        ),
+    }
+
+
+def _read_data(server: Server, info: Mapping[str, str]) -> None:
     server.details["entries"] = keys = _count_keys(server.output, info)
     saves_nothing = "unsaved" in server.output and info.get("aof_enabled") == "0"
-    # Sentinels promote a replica, unless the primary returns before they notice its absence.
-    if keys and saves_nothing and server.is_primary and server.replicas and not has_sentinel:
-        server.details |= {
-            "hazard": "is a primary that saves nothing, so it would restart empty and erase the "
-            f"keys of its replicas ({keys} now)",
-            "hazard_fix": "in redis-cli, run CONFIG SET appendonly yes, and then CONFIG REWRITE",
-        }
+    if keys and saves_nothing and server.is_primary:
+        server.is_followed = bool(server.replicas)
+        _report_unsaved(server, f"{keys} now")
 
 
 def _read_status(server: Server, info: Mapping[str, str]) -> None:
     for key, text in info.items():
         if key.removeprefix("slave").isdigit():
             server.replicas += _parse_replica(text)
-    server.is_primary = info["role"] == "master"
+    server.health, server.is_primary = Health.HEALTHY, info["role"] == "master"
     if server.is_primary:
         server.needed = 1 + int(server.output.last("needed") or 0)
         server.is_read_only = int(info.get("min_slaves_good_slaves", 0)) < server.needed - 1
@@ -113,21 +132,26 @@ def _read_status(server: Server, info: Mapping[str, str]) -> None:
         server.report(Health.RECOVERING, f"has loaded {done}% of its data")
 
 
-def _read_server(output: Output, *, has_sentinel: bool) -> Server:
-    server = Server(output, ENGINE, instance=instance_at(output.last("port"), _PORT))
+def _blindspot(output: Output) -> Blindspot:
+    return _LOCKED if output.last("reply") in ("-NOAUTH", "-WRONGPASS", "-NOPERM") else _UNREACHABLE
+
+
+def _read_server(output: Output) -> Server:
+    instance = instance_at(output.last("port"), _PORT)
+    server = Server(output, ENGINE, instance=instance, default_port=_PORT)
     info = dict(reply.partition(":")[::2] for reply in output.all("reply"))
     if "role" in info:
         _read_status(server, info)
         if info.get("loading") != "1":
-            _read_data(server, info, has_sentinel=has_sentinel)
+            _read_data(server, info)
         return server
     match output.last("replicaof").replace('"', "").split():
         case [address, port, *_] if port.isdigit():
             server.sources = [_peer(address, port, Health.UNKNOWN)]
     if output.is_running:
-        is_locked = output.last("reply") in ("-NOAUTH", "-WRONGPASS", "-NOPERM")
-        server.health, server.blindspot = Health.UNKNOWN, _LOCKED if is_locked else _UNREACHABLE
-        server.is_primary = "primary" in output
+        server.blindspot, server.is_primary = _blindspot(output), "primary" in output
+        if "unsaved" in output and _keeps_keys(output) and not server.sources:
+            _report_unsaved(server, "according to its configuration")
         if server.sources and "unlinked" in output:
             _report_unlinked(server, server.sources[0].machine)
     else:
@@ -135,50 +159,62 @@ def _read_server(output: Output, *, has_sentinel: bool) -> Server:
     return server
 
 
-def _read_sentinels(output: Output) -> Cluster:
-    """Return the Sentinels of one primary. A failover needs their quorum, and their majority."""
+def _read_sentinel(output: Output) -> Server:
+    """Return a Sentinel of one primary. A failover needs their quorum, and their majority."""
     columns = (output.all(f"sentinel-{key}") for key in ("ip", "port", "flags"))
     primary, *others = zip(*columns, strict=True)
+    server = Server(
+        output,
+        SENTINEL,
+        name=output.last("group"),
+        instance=instance_at(output.last("port"), _SENTINEL_PORT),
+        default_port=_SENTINEL_PORT,
+        health=Health.HEALTHY,
+        needed=max(int(output.last("sentinel-quorum")), (len(others) + 1) // 2 + 1),
+    )
     is_cut_off = bool(others) and all("s_down" in flags for *_, flags in (primary, *others))
-    members = [
-        Member(
-            is_local=True,
-            instance=instance_at(output.last("port"), _SENTINEL_PORT),
-            health=Health.UNHEALTHY if is_cut_off else Health.HEALTHY,
-            problem="reaches neither the primary nor another Sentinel" if is_cut_off else "",
-            fix=output.log_command,
-            units=tuple(output.all("unit")),
-        )
-    ]
+    if is_cut_off:
+        server.report(Health.UNHEALTHY, "reaches neither the primary nor another Sentinel")
+    if "failover_in_progress" in primary[-1]:
+        text = f"Sentinel is promoting a replica of {server.name}"
+        server.defects.append(Defect(key=FAILOVER, text=text, is_recovering=True))
     for address, port, flags in others:
         health, problem = Health.HEALTHY, ""
         if is_cut_off:
             health = Health.UNKNOWN
         elif "s_down" in flags or "disconnected" in flags:
             health, problem = Health.UNHEALTHY, "does not answer"
-        member = peer(address, health, problem, instance_at(port, _SENTINEL_PORT))
-        if not output.is_on_container_network(member):
-            members.append(member)
+        server.sources.append(peer(address, health, problem, instance_at(port, _SENTINEL_PORT)))
+    return server
+
+
+def _sentinel_group(server: Server) -> Cluster:
     return Cluster(
         kind=NAME,
-        name=f"sentinel/{output.last('group')}",
-        title=f"the Sentinel group {output.last('group')}",
+        name=f"sentinel/{server.name}",
+        title=f"the Sentinel group {server.name}",
         noun="Sentinel on",
-        members=tuple(members),
-        needed=max(int(output.last("sentinel-quorum")), (len(others) + 1) // 2 + 1),
-        is_dormant=len(members) == 1,
+        members=(server.member, *server.sources),
+        needed=server.needed,
+        defects=tuple(server.defects),
+        is_dormant=not server.sources,
     )
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
-    outputs = split_servers(sections[NAME])
-    yield from map(_read_sentinels, (output for output in outputs if "group" in output))
-    has_sentinel = any("sentinel" in output for output in outputs)
-    yield from without_bystanders(
-        (output, _read_server(output, has_sentinel=has_sentinel).as_cluster(NAME))
-        for output in outputs
-        if "group" not in output and "sentinel" not in output
-    )
+    sentinels, servers = [], []
+    for output in split_servers(sections[NAME]):
+        if "group" in output:
+            sentinels.append(_read_sentinel(output))
+        elif "sentinel" not in output:
+            servers.append(_read_server(output))
+        elif "unanswered" in output:
+            yield unjudged_cluster(NAME, "sentinel", SENTINEL, _blindspot(output), output.services)
+        if "sharded" in output:
+            yield unjudged_cluster(NAME, "cluster", "Redis Cluster", _SHARDED, output.services)
+    link_servers([*sentinels, *servers])
+    yield from map(_sentinel_group, sentinels)
+    yield from (server.as_cluster(NAME) for server in servers)
 
 
 _SCRIPT = _SH(
@@ -195,4 +231,5 @@ KIND = ClusterKind(
     sections=(replication_section(NAME, _SCRIPT),),
     parse=_parse,
     ports=(6379, 26379),
+    failover_managers=(SENTINEL, "Pacemaker"),
 )

@@ -73,6 +73,23 @@ describe_data() {
     query 'INFO keyspace'
     query 'CONFIG GET maxmemory-policy' | sed -n '2s/^reply /eviction /p'
     [ "$(query 'CONFIG GET save')" != 'reply save' ] || echo 'unsaved'
+    # Every Sentinel subscribes to this channel, even one on a host that is not read.
+    case $(query 'PUBSUB NUMSUB __sentinel__:hello') in *'reply :'[1-9]*) echo 'manager Sentinel' ;; esac
+}
+# For a server that cannot be queried, prints the same from its file and its container's arguments.
+# An included file could change any setting.
+describe_settings() {
+    {
+        cat "$config"; echo
+        [ -z "$engine" ] || timeout 5 "$engine" inspect "$container" -f '{{range .Args}} {{.}}{{end}}' |
+            awk '{ gsub(/[ \t]--/, "\n") } 1'
+    } | tr -d "\"'" | awk '{ $1 = tolower($1); value[$1] = $2 }
+        $1 == "replicaof" || $1 == "slaveof" { print "replicaof", $2, $3 }
+        END {
+            if ("include" in value) exit
+            if ("save" in value && value["save"] == "" && value["appendonly"] != "yes") print "unsaved"
+            print "eviction", ("maxmemory-policy" in value ? value["maxmemory-policy"] : "noeviction")
+        }'
 }
 # The owner's password is not tried if the server's configuration has another one.
 read_password() {
@@ -89,7 +106,7 @@ for pid in $(servers redis-server valkey-server redis-sentinel valkey-sentinel);
     case $address in '*' | 0.0.0.0) address=127.0.0.1 ;; ::*) address=::1 ;; esac
     case $port in 0 | *[!0-9]*) port='' ;; esac
     echo "port $port"
-    case $mode in '[sentinel]'*) echo 'sentinel' ;; esac
+    case $mode in '[sentinel]'*) echo 'sentinel' ;; '[cluster]'*) echo 'sharded' ;; esac
     [ -n "$engine" ] || ports="$ports $port " count=$((count + 1))
     replies=''
     [ -z "$port" ] || replies=$(query 'INFO replication' 'INFO persistence')
@@ -97,9 +114,12 @@ for pid in $(servers redis-server valkey-server redis-sentinel valkey-sentinel);
     [ -z "$password" ] || replies=$(query 'INFO replication' 'INFO persistence')
     echo "$replies"
     case $mode$replies in
-    *-NOAUTH* | *-WRONGPASS* | *-NOPERM*) find_config; describe; infer_status; continue ;;
+    *-NOAUTH* | *-WRONGPASS* | *-NOPERM*)
+        echo 'unanswered'; find_config; describe; describe_settings; infer_status; continue ;;
     '[sentinel]'*)
-        for name in $(query 'INFO sentinel' | sed -nE 's/^reply master[0-9]+:name=([^,]+).*/\1/p'); do
+        replies=$(query 'INFO sentinel')
+        [ -n "$replies" ] || echo 'unanswered'
+        for name in $(echo "$replies" | sed -nE 's/^reply master[0-9]+:name=([^,]+).*/\1/p'); do
             echo "server sentinel"; echo "port $port"; echo "group $name"
             report_owner "$pid"
             query "SENTINEL MASTER $name" "SENTINEL SENTINELS $name" |
@@ -110,8 +130,7 @@ for pid in $(servers redis-server valkey-server redis-sentinel valkey-sentinel);
     *master_link_status:up* | *role:master*) ;;
     *) find_config; describe ;;
     esac
-    name_container
-    case $replies in *role:*) describe_data ;; esac
+    case $replies in *role:*) describe_data ;; *) describe_settings ;; esac
     case $replies in
     *min_slaves*) query 'CONFIG GET min-replicas-to-write' | sed -nE 's/^reply ([0-9]+)$/needed \1/p' ;;
     esac

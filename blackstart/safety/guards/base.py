@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from blackstart.clusters.merge import merge
+from blackstart.clusters.read import read_with_peers
 from blackstart.drivers.base import Site
 from blackstart.faults.base import FaultPlan
 from blackstart.model.closed import is_nas_without_login
@@ -43,10 +44,8 @@ class Request:
         reader, views = self.site.cluster_views, self.views
         if reader is None:
             return merge(self.site.inventory, {}, facts=self.facts)
-        views |= reader.read({*self.expected_down, self.plan.target} - views.keys())
-        is_member = any(not it.is_within_host for it in merge(reader.inventory, views))
-        if is_member and (others := {*reader.machines} - views.keys()):
-            views |= reader.survey(views | reader.read(others))[0]
+        machines = {*self.expected_down, self.plan.target}
+        read_with_peers(reader, views, machines, self.plan.stopped_services)
         return merge(reader.inventory, views, facts=self.facts)
 
     @property

@@ -5,6 +5,7 @@ from __future__ import annotations
 from blackstart.clusters.kind import REDUNDANCY_GUARD
 from blackstart.clusters.kinds import all_kinds
 from blackstart.clusters.rules import MemberLossOutcome, Ruling, lost_redundancy, rulings_for
+from blackstart.clusters.software import describe_unjudged
 from blackstart.model.fault_table import kind_of
 from blackstart.safety.guards.base import GuardResult, Pass, Request
 
@@ -17,7 +18,8 @@ class ClustersSurvive:
     def refuse(self, request: Request) -> GuardResult:
         """Refuse if a healthy cluster would survive the fault, and this one would not."""
         rulings = rulings_for_fault(request, self.name)
-        texts = "; ".join(ruling.text for ruling in rulings)
+        gaps = describe_unjudged(request.views, {request.plan.target, *request.expected_down})
+        texts = "; ".join([*(ruling.text for ruling in rulings), *gaps])
         return refuse_if_degraded(rulings) or Pass(texts or "no cluster loses a member")
 
 
@@ -27,8 +29,8 @@ def rulings_for_fault(request: Request, guard: str) -> list[Ruling]:
     if kind_of(plan.fault).takes_all_down:
         return []
     clusters = [cluster for cluster in request.clusters if kinds[cluster.kind].guard == guard]
-    if plan.stopped_units:
-        return rulings_for(clusters, {plan.target}, plan.stopped_units)
+    if plan.stopped_services:
+        return rulings_for(clusters, {plan.target}, plan.stopped_services)
     return rulings_for(clusters, request.expected_down)
 
 

@@ -90,8 +90,10 @@ def test_only_the_node_with_the_last_healthy_replica_is_refused(situation, node,
 
 def test_drill_guard_refuses_the_last_healthy_replica():
     def judge(node):
-        plan = SimpleNamespace(fault=REBOOT, stopped_units=())
-        request = SimpleNamespace(plan=plan, clusters=[site("rebuilding")], expected_down={node})
+        plan = SimpleNamespace(fault=REBOOT, target=node, stopped_services=())
+        request = SimpleNamespace(
+            plan=plan, views={}, clusters=[site("rebuilding")], expected_down={node}
+        )
         return ClustersSurvive().refuse(request)
 
     assert judge("a").endswith("would stop with a; wait until Longhorn has caught up")
