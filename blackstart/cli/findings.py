@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+from rich.text import Text
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
@@ -20,14 +21,20 @@ from blackstart.reports.findings.book import (
     closed_by_owner,
     findings_file,
     load_current_findings,
+    migrated,
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.findings.table import findings_as_json, print_findings
+from blackstart.reports.findings.deficiency import UNDECLARED, VERIFY, id_of
+from blackstart.reports.findings.table import (
+    findings_as_json,
+    open_critical_findings,
+    print_findings,
+)
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
-from blackstart.verification.recall import open_fault_findings
+from blackstart.verification.recall import open_fault_findings, repair_step
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])
@@ -58,12 +65,15 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
     """
     inventory = load(Path(inventory_file))
     today = datetime.now(UTC).date()
-    book = load_current_findings(drills, inventory.site)
+    book = load_current_findings(drills, inventory.site, inventory)
     width = None if sys.stdout.isatty() else WIDE
     for fault in open_fault_findings(inventory, drills) if inventory.rack is None else ():
         text = "; revert it: ".join(filter(None, (fault.problem, fault.fix)))
         print_line(console(output, width), fault.verdict.upper(), text, "bold red")
     print_findings(console(output, width), book, inventory, today, everything=everything)
+    blocking = open_critical_findings(book, inventory, today)
+    if of_drills := [finding for finding in blocking if finding.source != VERIFY]:
+        console(output, width).print(Text(repair_step(of_drills)), soft_wrap=True)
     told = findings_as_json(book, inventory, today)
     if output is not None:
         write_atomically(json.dumps(told, indent=2) + "\n", output)
@@ -126,8 +136,12 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
     now = datetime.now(UTC)
 
     def with_closed(before: Book) -> Book:
-        book = with_new_runs(before, drills) if inventory else before
-        chosen = {_resolve_finding_id(book, it) for it in ids}
+        book = (
+            with_new_runs(before, drills, inventory=inventory)
+            if inventory
+            else migrated(before, drills)
+        )
+        chosen = _resolve_ids(book, ids)
         declared = services_to_ask(inventory).values() if inventory else ()
         for it in book.open_findings:
             if it.id in chosen and it.claim == SERVICE_ANSWERS and it.target in declared:
@@ -150,29 +164,45 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
 
 
 def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:
-    site = load(Path(inventory_file)).site
+    inventory = load(Path(inventory_file))
 
     def apply_update(before: Book) -> Book:
-        book = with_new_runs(before, drills)
-        chosen = {_resolve_finding_id(book, given) for given in ids}
+        book = with_new_runs(before, drills, inventory=inventory)
+        chosen = _resolve_ids(book, ids)
         kept = (
             item.model_copy(update=changes) if item.id in chosen else item for item in book.findings
         )
         return book.model_copy(update={"findings": tuple(kept)})
 
-    book = update_under_lock(findings_file(drills, site), apply_update)
+    book = update_under_lock(findings_file(drills, inventory.site), apply_update)
     for item in book.open_findings:
-        if any(item.id.startswith(given) for given in ids):
+        if item.id in _resolve_ids(book, ids):
             due: date | str = item.due or "no date"
             click.echo(f"{item.id} {item.name}: {item.owner or 'no owner'}, {due}")
 
 
-def _resolve_finding_id(book: Book, given: str) -> str:
-    """Return the id of the only open finding with this prefix. Raises ``UsageError``."""
-    found = [item.id for item in book.open_findings if given and item.id.startswith(given)]
-    if len(found) != 1:
-        several = (
-            f"{len(found)} open findings begin with" if found else "no open finding has the id"
-        )
-        raise UsageError(f"{several} '{given}'; see: {blackstart_command('findings list')}")
-    return found[0]
+def _resolve_ids(book: Book, prefixes: Sequence[str]) -> set[str]:
+    """Return the IDs of the findings that these prefixes name. Raises ``UsageError``.
+
+    The ID that earlier versions gave to all losses of a host names each of them. A finding that
+    the inventory's edit has closed is ignored, because earlier versions needed it to be closed.
+    """
+    named = {own.id: set[str]() for own in book.findings if own.closed_by == UNDECLARED}
+    for finding in book.open_findings:
+        for alias in (*finding.aliases, id_of(finding.key), id_of(finding.key, finding.item)):
+            named.setdefault(alias, set()).add(finding.id)
+    listed = {finding.id: {finding.id} for finding in book.open_findings}
+    chosen: set[str] = set()
+    for prefix in prefixes:
+        found = _starting_with(prefix, listed) or _starting_with(prefix, named)
+        if len(found) != 1:
+            problem = (
+                f"{len(found)} open findings begin with" if found else "no open finding has the id"
+            )
+            raise UsageError(f"{problem} '{prefix}'; see: {blackstart_command('findings list')}")
+        chosen |= found[0]
+    return chosen
+
+
+def _starting_with(prefix: str, by_id: dict[str, set[str]]) -> list[set[str]]:
+    return [ids for name, ids in by_id.items() if prefix and name.startswith(prefix)]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from typing import TypeVar
+from urllib.parse import quote
 
 from blackstart.drill.failover import FailoverWatch
 from blackstart.drill.fault_windows import TimedFault, clock_offset
@@ -34,7 +35,7 @@ from blackstart.invariants.came_back import HostRecord, judge_damage, judge_unre
 from blackstart.model.cluster import Cluster
 from blackstart.model.subjects import AT_ONCE
 from blackstart.model.verdict import Judgement
-from blackstart.runtime.redaction import without_secrets
+from blackstart.runtime.redaction import mask, without_secrets
 from blackstart.safety.terms import Note, NoteKind
 
 FORMAT = 3
@@ -185,6 +186,7 @@ class HostStates:
         for name, wait in waits.items():
             if isinstance(result := wait.outcome, Assessment):
                 logs = read_logs(wait.reader.runner, name, result.owners, result.before)
+                self._save_logs(name, logs)
                 races = read_lost_races(wait.reader.runner, result.with_logs(logs))
                 self._records[name] = replace(self._records[name], logs=logs, races=races)
                 self.timer.readings[name] += wait.readings
@@ -271,6 +273,11 @@ class HostStates:
                 self._records[name] = replace(record, after=wait.outcome.after, error="")
             else:
                 self._records[name] = replace(record, after=None, error=str(wait.outcome))
+
+    def _save_logs(self, host: str, logs: Mapping[str, Sequence[str]]) -> None:
+        sections = ["\n".join((f"== {owner}", *lines)) for owner, lines in logs.items() if lines]
+        if sections:
+            self.log.save(f"services-{quote(host, safe='')}.log", mask("\n\n".join(sections)))
 
     def _save(self) -> None:
         hosts = {

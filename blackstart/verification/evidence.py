@@ -26,6 +26,7 @@ from blackstart.model.races import RACES, RaceTest, SurvivedDelays
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.declarations import declaring_section
 from blackstart.reports.findings.deficiency import (
     NEWLY_HIDDEN,
     TOLD_WHEN_WRONG,
@@ -77,11 +78,11 @@ def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills:
     """Return the record with a run of ``verify`` added."""
     known = {(it.host, it.boot_id) for it in book.boots}
     judge = _Judge(evidence, inventory, drills, known)
-    earlier = {it.key[1:]: it for it in book.open_findings if it.source == VERIFY}
+    earlier = _by_check(book.open_findings)
     run = run_of_verify(map(_as_tracked, evidence.findings), evidence.at, whole=evidence.whole)
     results = {key: judge.qualify(key, it, earlier.get(key)) for key, it in run.said.items()}
     findings = apply_runs(book.findings, [replace(run, said=results, whole=False)])
-    warnings = (it for item in findings for it in judge.newly_hidden(item))
+    warnings = (own for item in _by_check(findings).values() for own in judge.newly_hidden(item))
     results |= run_of_verify(warnings, evidence.at).said
     findings = apply_runs(findings, [replace(run, said=results)])
     boots = {(boot.host, boot.boot_id): boot for boot in (*book.boots, *evidence.boots.values())}
@@ -97,6 +98,18 @@ def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills:
         "verified": max(evidence.at, book.verified or evidence.at),
     }
     return book.model_copy(update=update)
+
+
+def _by_check(findings: Iterable[Deficiency]) -> dict[tuple[str, str], Deficiency]:
+    """Return the open findings of ``verify``, with the causes of each check and target joined."""
+    joined: dict[tuple[str, str], Deficiency] = {}
+    for finding in findings:
+        if finding.source == VERIFY and finding.closed is None:
+            first = joined.setdefault(finding.key[1:], finding)
+            if first is not finding:
+                results = (*first.results, *finding.results)
+                joined[finding.key[1:]] = first.with_details(results=results)
+    return joined
 
 
 def _as_tracked(finding: Finding) -> Finding:
@@ -159,6 +172,7 @@ class _Judge:
         named = {name for finding in failed for name in finding.affected}
         is_forecast = key[0] != CAME_BACK and result.severity is Severity.CRITICAL
         update: dict[str, object] = {"known": self._known_parts(key, failed, earlier)}
+        update["declared_in"] = declaring_section(self.inventory, key[1]) if failed else ""
         missing = self._missing_items(earlier) if earlier else []
         update["running"] = tuple(sorted({*missing, *(named & running if is_forecast else ())}))
         gone = [it for it in missing if it not in named]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -16,12 +16,17 @@ from blackstart.model.finding import CAME_BACK, OPEN_FAULT, Breaks, Finding, Sev
 from blackstart.model.inventory import Inventory
 from blackstart.model.races import RACES
 from blackstart.model.verdict import Verdict
-from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, ON_TWINS, VERIFY, Deficiency
+from blackstart.reports.findings.deficiency import (
+    NEWLY_HIDDEN,
+    ON_TWINS,
+    VERIFY,
+    Deficiency,
+)
+from blackstart.reports.findings.drill_runs import REHEARSALS
 from blackstart.runtime.invocation import blackstart_command, program_command
 from blackstart.safety.open_faults import OpenFault, find_open_faults, open_faults_of_other_sites
 from blackstart.safety.place import machine_directory
 
-_REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
 RECORD_IS_READABLE = "record_is_readable"
 
 
@@ -44,7 +49,7 @@ def with_open_failures(
         (it.key, it.problem) for it in current if it.verdict is Verdict.FAIL or it.not_applicable
     }
     recalled = [
-        it.model_copy(update={"notes": _notes(item, inventory, now, hosts)})
+        it.model_copy(update={"notes": next_steps(item, inventory, now, hosts, still_open)})
         for item in still_open
         for it in item.results
         if (it.key, it.problem) not in shown
@@ -54,15 +59,33 @@ def with_open_failures(
     return [*kept, *apply_not_applicable(recalled, inventory, whole=False)]
 
 
-def _notes(item: Deficiency, inventory: Inventory, now: datetime, hosts: str) -> tuple[str, ...]:
-    """Return a failure's age, and the commands that test it again and that close it."""
-    if item.claim == NEWLY_HIDDEN:
+def repair_step(findings: Sequence[Deficiency]) -> str:
+    """Return the one command that marks these findings of drills as repaired."""
+    ids = " ".join(finding.id for finding in findings)
+    causes = "the cause is" if len(findings) == 1 else f"all {len(findings)} causes are"
+    return f"once {causes} repaired: {blackstart_command(f'findings repaired {ids}')}"
+
+
+def next_steps(
+    item: Deficiency,
+    inventory: Inventory,
+    now: datetime,
+    hosts: str = "",
+    still_open: Iterable[Deficiency] = (),
+) -> tuple[str, ...]:
+    """Return a finding's age, and the commands that retest it, mark it repaired and close it.
+
+    The command that closes a reboot's loss covers all of that host's that are ``still_open``.
+    """
+    if item.claim == NEWLY_HIDDEN or item.closed is not None:
         return ()
-    close = blackstart_command(f"findings close {item.id}")
+    losses = [own for own in still_open if own.key == item.key and own.claim == CAME_BACK]
+    ids = " ".join(own.id for own in losses or [item])
+    close = blackstart_command(f"findings close {ids}")
     if hosts:
-        close = f"{program_command()} findings close {item.id} --host {shlex.quote(item.target)}"
+        close = f"{program_command()} findings close {ids} --host {shlex.quote(item.target)}"
     if item.claim == CAME_BACK or item.details.vanished:
-        what = "all losses of this host are" if item.claim == CAME_BACK else "this is"
+        what = "all losses of this host are" if losses else "this is"
         is_old = now - item.since > timedelta(hours=1)  # a finding has the time of its run's start
         age = f"open since {format_age(item.since, now)}; " if is_old else ""
         return (f"{age}if {what} intended: {close}",)
@@ -72,8 +95,8 @@ def _notes(item: Deficiency, inventory: Inventory, now: datetime, hosts: str) ->
         where = "--twin" if item.is_of_twins else f"--arm {inventory.site}"
         words = shlex.join([item.source.removesuffix(ON_TWINS), *item.details.options])
         again = blackstart_command(f"drill {where} -k {words}")
-        if item.source.partition("[")[0] in _REHEARSALS:
-            again = blackstart_command(f"{_REHEARSALS[item.source.partition('[')[0]]} {where}")
+        if item.source.partition("[")[0] in REHEARSALS:
+            again = blackstart_command(f"{REHEARSALS[item.source.partition('[')[0]]} {where}")
     elif item.results[0].is_of_twin:
         twin = "--twin --races" if item.claim == RACES else "--twin"
         method, again = "a twin", blackstart_command(f"verify {twin} --before reboot:{item.target}")
@@ -81,7 +104,8 @@ def _notes(item: Deficiency, inventory: Inventory, now: datetime, hosts: str) ->
     else:
         return (f"last seen {age}, and not shown to be fixed; to close it: {close}",)
     what = "all races of this host" if len(item.details.races) > 1 else "it"
-    return f"seen in {method} {age}; test it again: {again}", f"or close {what}: {close}"
+    repair = [repair_step([item])] if item.source != VERIFY and item.blocks else []
+    return f"seen in {method} {age}; test it again: {again}", *repair, f"or close {what}: {close}"
 
 
 def open_fault_findings(inventory: Inventory, drills: Path) -> Iterator[Finding]:

@@ -18,6 +18,7 @@ from blackstart.model.subjects import hosts_with_login
 from blackstart.reports.findings.book import (
     Book,
     findings_file,
+    migrated,
     read,
     update_under_lock,
     with_new_runs,
@@ -74,17 +75,32 @@ class SiteRecord:
             except UsageError as error:
                 self._unreadable.append(str(error))
                 continue
-            if memory.good and (closed := self._loss_closed_at(host)):
+            if memory.good and (closed := self._all_losses_closed_at(host)):
                 memory = _without_losses(memory, closed)
             memories[host] = memory
         return memories
 
-    def _loss_closed_at(self, host: str) -> datetime | None:
+    def closed_paths(self, memories: Mapping[str, HostMemory]) -> list[str]:
+        """Return the single losses that the owner has closed since their host was last read."""
+        return [
+            loss.item
+            for host, memory in memories.items()
+            if memory.good
+            for loss in self._losses(host)
+            if loss.item and loss.closed_by == OWNER and memory.at and loss.seen > memory.at
+        ]
+
+    def _all_losses_closed_at(self, host: str) -> datetime | None:
+        """Return when the owner closed the last open loss of a host."""
+        losses = self._losses(host)
+        last = max(losses, key=lambda loss: (loss.closed is None, loss.seen), default=None)
+        return last.closed if last and last.closed_by == OWNER else None
+
+    def _losses(self, host: str) -> list[Deficiency]:
         with suppress(UsageError, OSError):  # ``add`` reports it
-            for it in read(self._findings_file(host)).findings:
-                if (it.claim, it.target, it.closed_by) == (CAME_BACK, host, OWNER):
-                    return it.closed
-        return None
+            findings = read(self._findings_file(host)).findings
+            return [own for own in findings if own.key == (VERIFY, CAME_BACK, host)]
+        return []
 
     def add(self, evidence: Evidence, memories: Mapping[str, HostMemory]) -> list[Finding]:
         """Save a run, and return its findings together with everything that is still open.
@@ -131,16 +147,21 @@ class SiteRecord:
         """Copy a host's twin findings to the record that ``verify HOST`` reads."""
         if findings := _twin_findings(book, host):
             try:
-                update_under_lock(file, partial(_merged, findings=findings))
+                update_under_lock(file, lambda own: _merged(migrated(own, self.drills), findings))
             except (BlackstartError, OSError) as error:
                 self.warnings.append(f"the findings could not be saved: {error}")
 
+    def _with_drills(self, book: Book) -> Book:
+        if self.hosts:
+            return migrated(book, self.drills)
+        return with_new_runs(book, self.drills, inventory=self.inventory)
+
     def _update(self, file: Path, evidence: Evidence, shared: Mapping[str, Path]) -> Book | None:
         def with_run(book: Book) -> Book:
-            book = book if self.hosts else with_new_runs(book, self.drills)
+            book = self._with_drills(book)
             for host, other in shared.items():
                 with suppress(UsageError, OSError):  # ``verify HOST`` reports it
-                    book = _merged(book, _twin_findings(read(other), host))
+                    book = _merged(book, _twin_findings(migrated(read(other), self.drills), host))
             return apply_evidence(book, evidence, self.inventory, self.drills)
 
         try:
@@ -187,10 +208,11 @@ def _twin_findings(book: Book, host: str) -> list[Deficiency]:
 
 def _merged(book: Book, findings: Iterable[Deficiency]) -> Book:
     """Return a record with these findings, where they are newer than its own."""
-    held = {it.key: it for it in book.findings}
-    for it in findings:
-        if it.seen > held[it.key].seen if it.key in held else it.closed is None:
-            held[it.key] = it
+    held = {(own.key, own.item): own for own in book.findings}
+    for finding in findings:
+        key = finding.key, finding.item
+        if finding.seen > held[key].seen if key in held else finding.closed is None:
+            held[key] = finding
     return book.model_copy(update={"findings": tuple(held.values())})
 
 

@@ -270,11 +270,12 @@ def _what_to_observe(
     if request.engine or request.only_own or inventory.rack is not None:
         return None
     keeps_state = request.keeps_state and request.upgrade_stage != AFTER
+    memories = record.read_memories() if keeps_state else {}
     return ObservationRequest(
-        memories=record.read_memories() if keeps_state else {},
+        memories=memories,
         awaited=(node, *inventory.guests_of(node)) if node and not request.waited else (),
         is_unattended=request.is_unattended,
-        accepted=request.accepted,
+        accepted=(*request.accepted, *record.closed_paths(memories)),
         planned=request.planned_node or "",
         began=began,
     )

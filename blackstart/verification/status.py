@@ -58,7 +58,7 @@ def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
     except BlackstartError as error:
         errors.append(str(error))
     try:
-        book = load_current_findings(drills, site)
+        book = load_current_findings(drills, site, inventory)
     except (BlackstartError, OSError) as error:
         errors.append(str(error))
     findings = _not_superseded(last, book) if last else []

@@ -16,7 +16,7 @@ from blackstart.monitoring.notify import list_journal_files
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.findings.deficiency import runs_of_drills
+from blackstart.reports.findings.drill_runs import runs_of_drills
 from blackstart.reports.history.record import history
 from blackstart.safety.chain import next_chain_link
 from blackstart.safety.guards.consent import clock_is_behind

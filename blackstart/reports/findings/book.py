@@ -6,40 +6,39 @@ import fcntl
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
 from pydantic import Field
 
-from blackstart.errors import JournalError, UsageError
+from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
 from blackstart.model.finding import CAME_BACK
+from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.races import SurvivedDelays
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.pace import paced
-from blackstart.reports.drill.summary import stored_summary
-from blackstart.reports.drill.twin_drills import drill_directory
+from blackstart.reports.findings.declarations import has_lost_declaration
 from blackstart.reports.findings.deficiency import (
     OWNER,
-    VERIFY,
+    UNDECLARED,
     Deficiency,
-    Details,
     Run,
     apply_runs,
-    details_of_drill,
-    runs_of_drills,
-    runs_of_twin_drills,
 )
-from blackstart.reports.findings.drill_losses import began_without_lost_items, with_lost_services
+from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
+from blackstart.reports.findings.drill_runs import runs_of_drills, runs_of_twin_drills
+from blackstart.reports.findings.migration import split_by_cause, with_drill_details
 from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
 from blackstart.safety.private import private_directory, private_file, write_private
 
-FORMAT = 5
+FORMAT = 6
 """Format 1 has no ``boots``, and its findings have no ``details``. In format 2, boots have no
 ``coverage``, and results no ``origin``, ``path`` or ``services``. Format 3 has no races.
-In format 4, boots have no ``warnings``, and their coverage does not name what is missing."""
+In format 4, boots have no ``warnings``, and their coverage does not name what is missing.
+Format 5 has one finding for all losses of a host, and no repairs."""
 WAIT_S, LOOK_S = paced(10.0), 0.05
 """How long a writer waits for the lock, and how often it retries."""
 
@@ -49,7 +48,9 @@ class Book(Record):
 
     ``drills`` are the drills whose results are already included, and ``verified`` is when
     ``verify`` last ran. ``boots`` are the latest reboots that it observed, the oldest first.
-    ``survived`` has the passes of each host's latest test for races.
+    ``survived`` has the passes of each host's latest test for races. ``past`` has the closed
+    findings of drills that have reopened since. The hosts' stored states include the last reads
+    of all drills up to ``states_until``.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
@@ -59,6 +60,12 @@ class Book(Record):
     findings: tuple[Deficiency, ...] = ()
     boots: tuple[ObservedBoot, ...] = ()
     survived: dict[str, SurvivedDelays] = Field(default_factory=dict)
+    past: tuple[Deficiency, ...] = ()
+    states_until: str = ""
+
+    def findings_of(self, drill: str) -> tuple[Deficiency, ...]:
+        """Return a finding for each cause for which a drill failed, open or closed."""
+        return tuple(own for own in (*self.past, *self.findings) if drill in own.failed_in)
 
     @property
     def open_findings(self) -> tuple[Deficiency, ...]:
@@ -93,50 +100,63 @@ def update_under_lock(file: Path, act: Callable[[Book], Book]) -> Book:
     return now
 
 
-def with_new_runs(book: Book, drills: Path, verified: Run | None = None) -> Book:
-    """Return the findings updated with the site's new drills and an optional ``verify`` run.
+def migrated(book: Book, drills: Path) -> Book:
+    """Return findings of any format in the current one, with the help of their drills."""
+    findings = [with_drill_details(finding, drills, book.site) for finding in book.findings]
+    if book.format < FORMAT:
+        findings = [cause for finding in findings for cause in split_by_cause(finding, drills)]
+    return book.model_copy(update={"format": FORMAT, "findings": tuple(findings)})
+
+
+def with_new_runs(
+    book: Book, drills: Path, verified: Run | None = None, inventory: Inventory | None = None
+) -> Book:
+    """Return the findings updated with new drills, a ``verify`` run and the present inventory.
 
     Raises ``JournalError`` if the drills directory cannot be read.
     """
-    known = frozenset(book.drills)
+    book, known = migrated(book, drills), frozenset(book.drills)
     found = (
-        *runs_of_drills(drills, book.site, known),
-        *runs_of_twin_drills(drills, book.site, known),
+        *runs_of_drills(drills, book.site, known, inventory),
+        *runs_of_twin_drills(drills, book.site, known, inventory),
     )
-    runs = [run for _, run in found if run is not None]
-    runs += [verified] if verified else []
-    findings = (_with_drill_details(it, drills, book.site) for it in book.findings)
-    updated = apply_runs(
-        findings, runs, partial(_is_blind, drills), partial(with_stronger_failure, drills)
-    )
+    runs = filter(None, (*(run for _, run in found), verified))
+    findings, past = book.findings, [*book.past]
+    is_blind, merge = partial(_is_blind, drills), partial(with_stronger_failure, drills)
+    for run in sorted(runs, key=lambda run: run.at):
+        earlier, findings = findings, apply_runs(findings, [run], is_blind, merge)
+        pairs = zip(earlier, findings, strict=False)
+        past += (old for old, new in pairs if old.failed_in and old.closed and not new.closed)
+    if inventory is not None:
+        findings = tuple(_close_if_undeclared(finding, inventory) for finding in findings)
     changes = {
-        "format": FORMAT,
         "drills": tuple(sorted({*book.drills, *(name for name, _ in found if name)})),
-        "findings": tuple(with_lost_services(drills, item) for item in updated),
+        "findings": tuple(with_lost_services(drills, finding) for finding in findings),
+        "past": tuple(past),
         "verified": verified.at if verified else book.verified,
     }
     return book.model_copy(update=changes)
 
 
+def _close_if_undeclared(finding: Deficiency, inventory: Inventory) -> Deficiency:
+    if finding.closed is not None or not has_lost_declaration(finding, inventory):
+        return finding
+    # Keep ``seen``, so that a run which has already begun can still reopen it.
+    closed = finding.closed_at(datetime.now(UTC), UNDECLARED)
+    return closed.model_copy(update={"seen": finding.seen})
+
+
 def _is_blind(drills: Path, finding: Deficiency, run: Run) -> bool:
     """Return whether a drill could not have shown a finding again."""
-    return is_too_weak(drills, finding, run) or began_without_lost_items(drills, finding, run)
-
-
-def _with_drill_details(item: Deficiency, drills: Path, site: str) -> Deficiency:
-    """Migrate a drill's finding from format 1. If its drill is gone, it concerns the whole site."""
-    if item.source == VERIFY or item.closed is not None or item.details.drill:
-        return item
-    try:
-        details = details_of_drill(stored_summary(drill_directory(drills, item.found_by)))
-    except (JournalError, ValueError, LookupError, OSError):
-        details = Details(drill=item.found_by, targets=(site,))
-    return item.model_copy(update={"details": details})
+    return is_too_weak(drills, finding, run) or ran_without_item(drills, finding, run)
 
 
 def closed_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
-    """Close findings, and with the losses of a reboot also the findings that predicted them."""
-    hosts = {it.target for it in book.open_findings if it.id in ids and it.claim == CAME_BACK}
+    """Close findings, and with the last loss of a reboot also the findings that predicted them."""
+    losses = [finding for finding in book.open_findings if finding.claim == CAME_BACK]
+    hosts = {loss.target for loss in losses} - {
+        loss.target for loss in losses if loss.id not in ids
+    }
     findings = (
         it.closed_at(at, OWNER)
         if it.id in ids or (it.details.vanished and it.target in hosts)
@@ -146,9 +166,9 @@ def closed_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
     return book.model_copy(update={"findings": tuple(findings)})
 
 
-def load_current_findings(drills: Path, site: str) -> Book:
+def load_current_findings(drills: Path, site: str, inventory: Inventory | None = None) -> Book:
     """Return a site's findings including its latest drills, without writing anything."""
-    return with_new_runs(read(findings_file(drills, site)), drills)
+    return with_new_runs(read(findings_file(drills, site)), drills, inventory=inventory)
 
 
 @contextmanager

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, date, datetime, timedelta
-from pathlib import Path
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date, datetime
+from enum import StrEnum
 
 from pydantic import Field
 
-from blackstart.errors import JournalError
+from blackstart.model.ages import format_age
 from blackstart.model.applicability import not_applicable_reasons
 from blackstart.model.finding import LEFT_STOPPED, Breaks, Finding, Origin, Severity
 from blackstart.model.inventory import Inventory
@@ -23,10 +23,7 @@ from blackstart.model.races import Race
 from blackstart.model.reasons import Reason
 from blackstart.model.strength import Strength
 from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.reports.drill.earlier import fault_took_effect
-from blackstart.reports.drill.summary import Summary, stored_summary
-from blackstart.reports.drill.twin_drills import read_twin_drills
-from blackstart.safety.journal import journals
+from blackstart.reports.drill.summary import Summary
 from blackstart.suites.judge import NAME as SUITE
 
 VERIFY = "verify"
@@ -34,19 +31,41 @@ VERIFY = "verify"
 ON_TWINS = " on twins"
 """The suffix of the ``source`` of a twin drill's findings, so that twins never close a real one."""
 OWNER = "the owner"
-"""The ``closed_by`` of a finding that was closed with ``findings close``."""
+"""The ``closed_by`` or ``repaired_by`` that a ``findings`` command sets."""
+CAUSE_GONE = "a change on the host"
+"""The ``repaired_by`` of a finding whose identified cause was seen to be gone."""
+UNDECLARED = "its removal from the inventory"
+"""The ``closed_by`` of a finding that rested only on an entry which no longer exists."""
 NEWLY_HIDDEN = "acceptance_hides_nothing_new"
 TOLD_WHEN_WRONG = frozenset(
     {*Reason, "acceptance_has_not_expired", "declaration_is_needed", NEWLY_HIDDEN, LEFT_STOPPED}
 )
 """Checks that a run reports only when they fail, so a complete run without them closes them."""
 Key = tuple[str, str, str]
-"""Identifies a finding by source, check and target; its wording may change."""
+"""The source, check and target of a finding. Its ``item`` distinguishes several causes."""
 
 
-def id_of(key: Key) -> str:
+def id_of(key: Key, item: str = "") -> str:
     """Return the short id by which users refer to a finding."""
-    return hashlib.sha256("\0".join(key).encode()).hexdigest()[:8]
+    return hashlib.sha256("\0".join((*key, item) if item else key).encode()).hexdigest()[:8]
+
+
+class FindingState(StrEnum):
+    """Where a finding stands. Only that of a drill can be ``running`` or ``repaired``."""
+
+    FAILING = "failing"
+    RUNNING = "running"
+    REPAIRED = "repaired"
+    CLOSED = "closed"
+
+    @property
+    def label(self) -> str:
+        """The state for display."""
+        labels = {
+            "running": "running, cause not repaired",
+            "repaired": "repaired, awaits its retest",
+        }
+        return labels.get(self.value, self.value)
 
 
 class Details(Record):
@@ -62,6 +81,11 @@ class Details(Record):
             that set the strength of its strongest failure.
         services: The units and containers that its host lost in that drill.
         races: The boot races that the ``results`` are about.
+        paths: The paths of the lost item and of its consequences.
+        plan: Identifies the drill's faults and targets, whichever scenario injects them.
+        works: Whether the item worked when it was last read.
+        retest_failed: Whether a repair has proved wrong, so that only the owner can claim another.
+        declared_in: The section of the inventory that declared a check's target.
     """
 
     results: tuple[Finding, ...] = ()
@@ -74,6 +98,11 @@ class Details(Record):
     options: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
     races: tuple[Race, ...] = ()
+    paths: tuple[str, ...] = ()
+    plan: str = ""
+    works: bool = False
+    retest_failed: bool = False
+    declared_in: str = ""
 
 
 class Deficiency(Record):
@@ -81,6 +110,13 @@ class Deficiency(Record):
 
     ``since`` is when it first failed, and ``seen`` when a run last gave it a pass or fail.
     ``found_by`` and ``closed_by`` name the run: a drill, or ``verify``.
+
+    Attributes:
+        item: The path of what was lost, if the finding comes from comparing two states.
+        failed_in: The drills in which it has failed since it opened.
+        checked: When its item was last read again, after the latest failure.
+        original_id: Its ID from a format that had one finding for all losses of a host.
+        aliases: The IDs of other failures with the same cause, which refer to this finding.
     """
 
     source: str
@@ -95,7 +131,61 @@ class Deficiency(Record):
     due: date | None = None
     closed: datetime | None = None
     closed_by: str = ""
+    item: str = ""
+    fix: str = ""
+    failed_in: tuple[str, ...] = ()
+    checked: datetime | None = None
+    repaired: datetime | None = None
+    repaired_by: str = ""
+    original_id: str = ""
+    aliases: tuple[str, ...] = ()
     details: Details = Field(default_factory=Details)
+
+    @property
+    def state(self) -> FindingState:
+        """The state, as of the latest read of the item."""
+        if self.closed is not None:
+            return FindingState.CLOSED
+        if not self.details.works:
+            return FindingState.FAILING
+        return FindingState.REPAIRED if self.repaired else FindingState.RUNNING
+
+    @property
+    def blocks(self) -> bool:
+        """Whether it blocks operations and scheduled drills, unless the inventory accepts it."""
+        is_unrepaired = self.state in (FindingState.FAILING, FindingState.RUNNING)
+        return is_unrepaired and self.severity is Severity.CRITICAL
+
+    @property
+    def cause(self) -> str:
+        """The problem as it was found, without the fix."""
+        return self.problem.replace(f"; {self.fix}", "") if self.fix else self.problem
+
+    @property
+    def present_problem(self) -> str:
+        """The problem in words that are true in the present state."""
+        subject = self.item.split("/", 3)[-1] or self.target
+        found = f'the drill of {self.seen:%Y-%m-%d} reported "{self.cause}"'
+        if self.state is FindingState.REPAIRED:
+            return f"{subject} is repaired, and awaits its retest; {found}"
+        if self.state is not FindingState.RUNNING:
+            return self.problem
+        doubt = "its cause is not known to be repaired"
+        if self.details.retest_failed:
+            doubt = "a retest has failed"
+        return "; ".join(filter(None, (f"{subject} works now, but {doubt}", found, self.fix)))
+
+    def describe(self, now: datetime) -> str:
+        """Return the present problem with the age of that knowledge."""
+        return f"{self.present_problem} (last read {format_age(self.checked or self.seen, now)})"
+
+    def with_details(self, **changes: object) -> Deficiency:
+        """Return this finding with some of its details replaced."""
+        return self.model_copy(update={"details": self.details.model_copy(update=changes)})
+
+    def repaired_at(self, at: datetime, by: str) -> Deficiency:
+        """Return this finding as repaired."""
+        return self.with_details(works=True).model_copy(update={"repaired": at, "repaired_by": by})
 
     @property
     def results(self) -> tuple[Finding, ...]:
@@ -107,10 +197,11 @@ class Deficiency(Record):
             check=self.claim if is_check else re.sub(r"\W", "_", f"drill_{self.claim}".lower()),
             target=self.target,
             verdict=Verdict.FAIL,
-            severity=self.severity,
+            severity=Severity.WARNING if self.state is FindingState.REPAIRED else self.severity,
             breaks=Breaks.BOOT,
             claim=f"{self.name} has passed since it last failed.",
-            problem=self.problem,
+            problem=self.present_problem,
+            path=self.item or None,
             touches=self.details.targets,
             services=self.details.services,
             origin=Origin.from_check_name(self.claim) if is_check else Origin.DRILL,
@@ -124,13 +215,13 @@ class Deficiency(Record):
 
     @property
     def key(self) -> Key:
-        """The source, check and target, which identify the finding across runs."""
+        """The source, check and target, which with the item identify the finding across runs."""
         return self.source, self.claim, self.target
 
     @property
     def id(self) -> str:
         """The 8-character id by which users refer to the finding."""
-        return id_of(self.key)
+        return self.original_id or id_of(self.key, self.item)
 
     @property
     def name(self) -> str:
@@ -159,12 +250,44 @@ class Deficiency(Record):
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """The result that one run gave a check or invariant; ``unproven`` changes no finding."""
+    """The result that one run gave a check or invariant; ``unproven`` changes no finding.
+
+    Attributes:
+        causes: A drill's independent failures, by path.
+        unread: The beginnings of the paths that a failed comparison could not judge.
+    """
 
     verdict: Verdict
     problem: str = ""
     severity: Severity = Severity.CRITICAL
     details: Details = field(default_factory=Details)
+    fix: str = ""
+    aliases: tuple[str, ...] = ()
+    causes: dict[str, Said] = field(default_factory=dict)
+    unread: tuple[str, ...] = ()
+
+    def by_cause(self) -> dict[str, Said]:
+        """Return the independent failures by path; one that is not a loss has an empty path."""
+        if self.causes or self.verdict is not Verdict.FAIL:
+            return self.causes
+        by_path: dict[str, list[Finding]] = {}
+        for result in self.details.results:
+            by_path.setdefault(result.path or "", []).append(result)
+        if not any(by_path):
+            return {"": self}
+        return {
+            path: replace(
+                _combine_results(results),
+                details=self.details.model_copy(update={"results": tuple(results)}),
+            )
+            for path, results in by_path.items()
+        }
+
+    def clears(self, item: str) -> bool:
+        """Return whether this result shows that an item did not fail."""
+        if self.verdict is not Verdict.FAIL:
+            return self.verdict is Verdict.PASS
+        return self.by_cause().keys().isdisjoint({"", item}) and not item.startswith(self.unread)
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +295,8 @@ class Run:
     """A drill or a ``verify`` run, with its result for each check and target.
 
     The checks in ``TOLD_WHEN_WRONG`` report only failures. If the run is complete (``whole``), such
-    a check has passed when it has no result.
+    a check has passed when it has no result. A drill ran from ``began`` until ``at``; for its
+    ``plan``, see ``Details``.
     """
 
     source: str
@@ -181,6 +305,22 @@ class Run:
     said: Mapping[tuple[str, str], Said]
     whole: bool
     strength: Strength = field(default_factory=Strength)
+    plan: str = ""
+    began: datetime | None = None
+
+    def repeats(self, finding: Deficiency) -> bool:
+        """Return whether it has the finding's scenario, or injects the same faults."""
+        is_of_scenario = finding.claim in (Reason.SCENARIO, SUITE)
+        has_same_faults = bool(self.plan) and self.plan == finding.details.plan
+        return self.source == finding.source or (has_same_faults and not is_of_scenario)
+
+    def clears(self, finding: Deficiency) -> bool:
+        """Return whether a finding passed in it. A real pass also counts for twins."""
+        if not self.repeats(finding) and finding.source != self.source + ON_TWINS:
+            return False
+        if result := self.said.get(finding.key[1:]):
+            return result.clears(finding.item)
+        return self.whole and finding.claim in TOLD_WHEN_WRONG
 
 
 def apply_runs(
@@ -191,62 +331,72 @@ def apply_runs(
 ) -> tuple[Deficiency, ...]:
     """Return the tracked findings after applying these runs in chronological order.
 
-    A run that is older than a finding's latest result does not change that finding. A pass on the
-    real site also closes the same finding on twins. A pass is ignored if the run ``is_blind`` to
-    the finding, which means that it could not have shown it again. ``merge`` combines an open
-    finding with its next failure.
+    A run that is older than a finding's latest result does not change that finding. A pass is
+    ignored if the run ``is_blind`` to the finding, which means that it could not have shown it
+    again. ``merge`` combines an open finding with its next failure.
     """
-    held = {item.key: item for item in known}
+    held = {(finding.key, finding.item): finding for finding in known}
     for run in sorted(runs, key=lambda item: item.at):
-        told, sources = dict(run.said), (run.source, run.source + ON_TWINS)
-        if run.whole:
-            silent = (it for it in held.values() if it.source in sources)
-            for item in silent:
-                if item.claim in TOLD_WHEN_WRONG:
-                    told.setdefault((item.claim, item.target), Said(Verdict.PASS))
-        for (claim, target), said in told.items():
-            for source in sources if said.verdict is Verdict.PASS else sources[:1]:
-                key = (source, claim, target)
-                if said.verdict is Verdict.PASS and key in held and is_blind(held[key], run):
-                    continue
-                before = held.get(key)
-                now = _apply_result(before, key, run, said)
-                if now is not None and now is not before:
-                    has_failed_again = before is not None and said.verdict is Verdict.FAIL
-                    held[key] = merge(held[key], now, run) if has_failed_again else now
+        is_retest = any(
+            own.repaired and not own.closed and run.repeats(own) for own in held.values()
+        )
+        for key, finding in held.items():
+            is_due = finding.closed is None and finding.seen < run.at
+            if is_due and run.clears(finding) and not is_blind(finding, run):
+                held[key] = finding.closed_at(run.at, run.name)
+        for failure in _failures(run, is_retest=is_retest):
+            earlier = _same_cause(held.values(), failure, run)
+            if earlier is None:
+                held[failure.key, failure.item] = failure
+            elif earlier.seen < run.at:
+                held[earlier.key, earlier.item] = merge(earlier, _continued(earlier, failure), run)
     return tuple(held.values())
 
 
-def _apply_result(before: Deficiency | None, key: Key, run: Run, said: Said) -> Deficiency | None:
-    """Open, update or close one finding according to a run's result; ``None`` if there is none.
+def _failures(run: Run, *, is_retest: bool) -> Iterator[Deficiency]:
+    """Yield a new finding for each cause of a failure in a run."""
+    for (claim, target), result in run.said.items():
+        for item, cause in result.by_cause().items():
+            yield Deficiency(
+                source=run.source,
+                claim=claim,
+                target=target,
+                item=item,
+                problem=cause.problem,
+                fix=cause.fix,
+                severity=cause.severity,
+                since=run.at,
+                seen=run.at,
+                found_by=run.name,
+                failed_in=() if run.source == VERIFY else (run.name,),
+                aliases=cause.aliases,
+                details=cause.details.model_copy(update={"retest_failed": is_retest}),
+            )
 
-    A finding that reopens keeps its owner, but needs a new due date.
-    """
-    if said.verdict is Verdict.UNPROVEN or (before is not None and run.at <= before.seen):
-        return before
-    if said.verdict is Verdict.PASS:
-        if before is None or before.closed is not None:
-            return before
-        return before.closed_at(run.at, run.name)
-    if before is not None and before.closed is None:
-        again = {"seen": run.at, "problem": said.problem, "severity": said.severity}
-        return before.model_copy(update=again | {"details": said.details})
-    source, claim, target = key
-    return Deficiency(
-        source=source,
-        claim=claim,
-        target=target,
-        problem=said.problem,
-        severity=said.severity,
-        since=run.at,
-        seen=run.at,
-        found_by=run.name,
-        details=said.details,
-        owner=before.owner if before is not None else "",
+
+def _same_cause(known: Iterable[Deficiency], failure: Deficiency, run: Run) -> Deficiency | None:
+    """Return the finding that a failure continues or reopens."""
+    same = (
+        finding
+        for finding in known
+        if (finding.key[1:], finding.item) == (failure.key[1:], failure.item)
+        if run.repeats(finding)
     )
+    return min(same, key=lambda finding: finding.closed is not None, default=None)
 
 
-# --- Converting drills and ``verify`` results to runs.
+def _continued(earlier: Deficiency, failure: Deficiency) -> Deficiency:
+    """Return a finding after another failure. One that reopens keeps its owner, not its date."""
+    update = earlier.model_dump(include={"source", "owner", "original_id"})
+    if earlier.closed is not None:
+        return failure.model_copy(update=update)
+    update |= earlier.model_dump(include={"since", "found_by", "due"})
+    update["failed_in"] = tuple(dict.fromkeys((*earlier.failed_in, *failure.failed_in)))
+    aliases = {*earlier.aliases, *failure.aliases, failure.id} - {earlier.id}
+    update["aliases"] = tuple(sorted(aliases))
+    retest_failed = earlier.details.retest_failed or failure.details.retest_failed
+    return failure.model_copy(update=update).with_details(retest_failed=retest_failed)
+
 
 RENUMBERED = frozenset({"boot-order-as-predicted"})
 """Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
@@ -270,7 +420,9 @@ def _combine_results(results: Sequence[Finding]) -> Said:
     if failed:
         first = min(failed, key=lambda it: it.severity is not Severity.CRITICAL)
         problem = "; ".join(dict.fromkeys(it.problem for it in failed))
-        return Said(Verdict.FAIL, problem, first.severity, Details(results=tuple(failed)))
+        unread = tuple(own.path for own in results if own.path and own.verdict is Verdict.UNPROVEN)
+        details = Details(results=tuple(failed))
+        return Said(Verdict.FAIL, problem, first.severity, details, first.fix, unread=unread)
     return Said(
         worst(
             Verdict.UNPROVEN if it.not_applicable and it.evidence else it.verdict for it in results
@@ -278,68 +430,6 @@ def _combine_results(results: Sequence[Finding]) -> Said:
     )
 
 
-def runs_of_drills(
-    drills: Path, site: str, known: Collection[str]
-) -> Iterator[tuple[str, Run | None]]:
-    """Yield the name and ``Run`` of each of a site's drills, except those in ``known``.
-
-    The run is ``None`` for a drill that was only planned. An unfinished drill is yielded with an
-    empty name, and an unreadable one is skipped, so that neither becomes known and both are read
-    again next time.
-    """
-    for directory in (journal.parent for journal in journals(drills)):
-        if directory.name in known:
-            continue
-        try:
-            summary = stored_summary(directory)
-        except (JournalError, ValueError, LookupError, OSError):
-            continue
-        if summary.site == site:
-            run = None if summary.plan_only else _run_from_drill_summary(summary)
-            yield (directory.name if summary.complete else ""), run
-
-
-def runs_of_twin_drills(
-    drills: Path, site: str, known: Collection[str]
-) -> Iterator[tuple[str, Run]]:
-    """Yield the same as ``runs_of_drills`` for twin drills, whose names end in ``ON_TWINS``."""
-    skip = {name.removesuffix(ON_TWINS) for name in known if name.endswith(ON_TWINS)}
-    for directory, summary in read_twin_drills(drills, site, skip):
-        name = directory.name + ON_TWINS if summary.complete else ""
-        yield name, _run_from_drill_summary(summary)
-
-
 def finding_target(summary: Summary, item: Judgement) -> str:
     """Return the target under which a drill's judgement is tracked as a finding."""
     return summary.site if item.name in RENUMBERED else item.target
-
-
-def details_of_drill(summary: Summary) -> Details:
-    """Return the details of a failure in this drill."""
-    given = (word for it in summary.invariants if it.name == SUITE for word in it.evidence)
-    options = (*dict.fromkeys(given), *summary.strength.options())
-    return Details(drill=summary.id, fault=summary.fault, targets=summary.targets, options=options)
-
-
-def _run_from_drill_summary(summary: Summary) -> Run:
-    """Convert a drill's summary to a ``Run``.
-
-    A pass counts only if the drill finished and its fault took effect; otherwise it is unproven.
-    """
-    heard: dict[tuple[str, str], list[tuple[Verdict, str]]] = {}
-    for item in summary.invariants:
-        heard.setdefault((item.name, finding_target(summary, item)), []).append(
-            (item.verdict, item.reason)
-        )
-    said = {}
-    for key, every in heard.items():
-        verdict = worst(found for found, _ in every)
-        problem = next(reason for found, reason in every if found is verdict)
-        proven = verdict is not Verdict.PASS or fault_took_effect(summary)
-        said[key] = Said(
-            verdict if proven else Verdict.UNPROVEN, problem, details=details_of_drill(summary)
-        )
-    ended = datetime.fromisoformat(summary.started) + timedelta(seconds=summary.duration_s)
-    whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
-    source = summary.scenario + ON_TWINS if summary.twin else summary.scenario
-    return Run(source, summary.id, ended.astimezone(UTC), said, whole, summary.strength)

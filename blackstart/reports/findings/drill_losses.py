@@ -6,56 +6,86 @@ A later boot "loses nothing" if the service was already down before it, which pr
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from pathlib import Path
 
 from blackstart.hoststate.assessment import services_of
+from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
+from blackstart.hoststate.tolerances import path_of
 from blackstart.invariants.came_back import NAME
+from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import Deficiency, Run
 
 STATES_FILE = "host-states.json"
 
 
-def _stored_state(drills: Path, drill: str, host: str, when: str) -> HostState | None:
+def stored_states(drills: Path, drill: str, host: str) -> tuple[HostState | None, HostState | None]:
+    """Return a host's states before and after a drill, as far as they can be read."""
     try:
         stored = json.loads((drill_directory(drills, drill) / STATES_FILE).read_bytes())
-        return HostState.model_validate(stored["hosts"][host][when])
-    except (OSError, ValueError, LookupError, TypeError):
-        return None
+        states = {
+            when: HostState.model_validate(own) for when, own in stored["hosts"][host].items()
+        }
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        return None, None
+    return states.get("before"), states.get("after")
 
 
-def _stored_states(drills: Path, item: Deficiency) -> list[HostState | None]:
-    drill = item.details.drill
-    return [_stored_state(drills, drill, item.target, when) for when in ("before", "after")]
+def lost_paths(finding: Deficiency, before: HostState, after: HostState | None) -> set[str]:
+    """Return the paths of a finding's losses. One without an item covers all of its drill."""
+    if finding.details.paths or after is None:
+        return {*finding.details.paths}
+    return {path_of(finding.target, problem) for problem in compare(before, after).lost}
 
 
-def is_still_lost(drills: Path, item: Deficiency, state: HostState) -> bool:
+def concerns_any(problems: Iterable[Problem], host: str, paths: set[str]) -> bool:
+    """Return whether a problem is about one of these items, or about what contains one."""
+    items = {path.partition("#")[0] + "/" for path in paths}
+    for problem in problems:
+        path = path_of(host, problem).partition("#")[0]
+        if problem.guest_names:
+            path = path.removesuffix("/boot").removesuffix("/inside")
+        if any(item.startswith(f"{path}/") for item in items):
+            return True
+    return False
+
+
+def is_still_lost(drills: Path, finding: Deficiency, state: HostState) -> bool:
     """Return whether ``state`` lacks something that the finding's drill recorded as lost."""
-    before, after = _stored_states(drills, item)
-    if before is None or after is None:
+    before, after = stored_states(drills, finding.details.drill, finding.target)
+    if before is None:
         return False
-    lost = {it.key for it in compare(before, after).lost}
-    return any(it.key in lost for it in compare(before, state).lost)
+    paths = lost_paths(finding, before, after)
+    return concerns_any(compare(before, state).lost, finding.target, paths)
 
 
-def with_lost_services(drills: Path, item: Deficiency) -> Deficiency:
-    """Add to a drill's open finding the services that its host lost, from the stored states."""
-    if item.claim != NAME or item.closed is not None or item.details.services:
-        return item
-    before, after = _stored_states(drills, item)
+def with_lost_services(drills: Path, finding: Deficiency) -> Deficiency:
+    """Add to a drill's open finding the services that it concerns, from the stored states."""
+    if finding.claim != NAME or finding.closed is not None or finding.details.services:
+        return finding
+    before, after = stored_states(drills, finding.details.drill, finding.target)
     if before is None or after is None:
-        return item
-    changes = compare(before, after)
-    services = services_of((*changes.lost, *changes.pending), before)
-    details = item.details.model_copy(update={"services": services})
-    return item.model_copy(update={"details": details})
+        return finding
+    changes, paths = compare(before, after), finding.details.paths
+    own = (
+        problem
+        for problem in (*changes.lost, *changes.pending)
+        if not paths or path_of(finding.target, problem) in paths
+    )
+    return finding.with_details(services=services_of(own, before))
 
 
-def began_without_lost_items(drills: Path, item: Deficiency, run: Run) -> bool:
-    """Return whether a drill began while the loss of an earlier one was not yet repaired."""
-    if item.claim != NAME or item.closed is not None:
+def ran_without_item(drills: Path, finding: Deficiency, run: Run) -> bool:
+    """Return whether a finding's item was down before a drill, or after it for another reason."""
+    if finding.claim != NAME:
         return False
-    state = _stored_state(drills, run.name, item.target, "before")
-    return state is not None and is_still_lost(drills, item, state)
+    was_read = finding.checked and run.began and run.began <= finding.checked <= run.at
+    if was_read and not finding.details.works:
+        return True
+    before, after = stored_states(drills, run.name, finding.target)
+    has_other_loss = run.said[NAME, finding.target].verdict is Verdict.FAIL
+    states = (before, after if has_other_loss else None)
+    return any(state is not None and is_still_lost(drills, finding, state) for state in states)

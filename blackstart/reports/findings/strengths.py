@@ -11,13 +11,12 @@ from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 
-from blackstart.errors import JournalError
 from blackstart.model.fault_parameters import BY_NAME, Value, strongest
 from blackstart.model.strength import Strength
-from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import Deficiency, Run
 from blackstart.reports.findings.drill_losses import with_lost_services
+from blackstart.reports.findings.drill_runs import read_summary
 
 SET = "--set"
 STRONGER = "; in a stronger drill: "
@@ -26,9 +25,8 @@ STRONGER = "; in a stronger drill: "
 
 def required_strength(drills: Path, finding: Deficiency) -> Strength:
     """Return the strength that a pass needs in order to close a finding."""
-    latest = Strength()
-    with suppress(JournalError, ValueError, LookupError, OSError):
-        latest = stored_summary(drill_directory(drills, finding.details.drill)).strength
+    summary = read_summary(drill_directory(drills, finding.details.drill))
+    latest = summary.strength if summary else Strength()
     return latest.model_copy(update={"values": latest.values | dict(_settings(finding))})
 
 

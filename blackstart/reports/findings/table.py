@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import date
+from datetime import UTC, date, datetime
 from typing import Any
 
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.model.finding import Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.deficiency import Deficiency, FindingState
 from blackstart.reports.findings.strengths import describe_settings
 from blackstart.runtime.invocation import blackstart_command
 
@@ -24,11 +23,11 @@ MOST = 5
 
 
 def open_critical_findings(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
-    """Return the open critical findings that the inventory does not accept."""
+    """Return the open critical findings that are neither repaired nor accepted."""
     return tuple(
         item
         for item in book.open_findings
-        if item.severity is Severity.CRITICAL and not item.acceptance_reason(inventory, today)
+        if item.blocks and not item.acceptance_reason(inventory, today)
     )
 
 
@@ -63,7 +62,8 @@ def findings_as_json(book: Book, inventory: Inventory, today: date) -> Mapping[s
         "findings": [
             {
                 "id": item.id,
-                **item.model_dump(mode="json", exclude={"details"}),
+                **item.model_dump(mode="json", exclude={"details", "original_id"}),
+                "state": item.state.value,
                 "overdue": item.is_overdue(inventory, today),
                 "set_aside": item.acceptance_reason(inventory, today),
             }
@@ -82,7 +82,7 @@ def urgent_first(
             key=lambda item: (
                 item.closed is not None,
                 bool(item.acceptance_reason(inventory, today)),
-                item.severity is not Severity.CRITICAL,
+                not item.blocks,
                 item.due or date.max,
                 item.name,
             ),
@@ -121,6 +121,7 @@ def _format_finding_counts(book: Book, inventory: Inventory, today: date) -> str
     active = [item for item in book.open_findings if not item.acceptance_reason(inventory, today)]
     counts = {
         "critical": len(open_critical_findings(book, inventory, today)),
+        "awaiting a retest": sum(item.state is FindingState.REPAIRED for item in active),
         "overdue": len(overdue_findings(book, inventory, today)),
         "accepted": len(book.open_findings) - len(active),
         "without an owner": sum(not item.owner for item in active),
@@ -131,7 +132,7 @@ def _format_finding_counts(book: Book, inventory: Inventory, today: date) -> str
 
 def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Table:
     table = Table(box=None, pad_edge=False)
-    for name in ("id", "finding", "since", "owner", "due", "problem"):
+    for name in ("id", "finding", "state", "since", "owner", "due", "problem"):
         table.add_column(name, overflow="fold")
     for item in shown:
         late = item.is_overdue(inventory, today)
@@ -139,6 +140,7 @@ def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, tod
         table.add_row(
             item.id,
             Text(item.name),
+            item.state.label,
             f"{item.since:%Y-%m-%d}",
             Text(item.owner or "-"),
             Text(due, style=COLOURS[Verdict.FAIL] if late else ""),
@@ -150,7 +152,8 @@ def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, tod
 def _describe_finding(item: Deficiency, inventory: Inventory, today: date) -> str:
     """Return a finding's problem; if it is closed or accepted, say when or why instead."""
     if item.closed is not None:
-        return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}"
-    settings = describe_settings(item)
-    problem = f"{item.problem} (to close it, drill with {settings})" if settings else item.problem
+        return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}: {item.cause}"
+    problem = item.describe(datetime.now(UTC))
+    if settings := describe_settings(item):
+        problem += f" (to close it, drill with {settings})"
     return item.acceptance_reason(inventory, today) or problem

@@ -21,7 +21,9 @@ def save_findings(
     """Update the site's findings file; return the overdue findings and any error message."""
     try:
         file = findings_file(drills, inventory.site)
-        book = update_under_lock(file, lambda before: with_new_runs(before, drills, verified))
+        book = update_under_lock(
+            file, lambda before: with_new_runs(before, drills, verified, inventory)
+        )
     except (BlackstartError, OSError) as error:
         return (), f"the findings could not be saved: {error}"
     late = overdue_findings(book, inventory, datetime.now(UTC).date())

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.forecast.estimates import operation_key
 from blackstart.model.strength import Strength
-from blackstart.model.verdict import Verdict
+from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring.publish import read_status, render_page, write_metrics
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.earlier import past_drills
@@ -61,20 +61,32 @@ def test_weaker_failure_keeps_the_strength_and_the_losses_of_a_stronger_one(
     site: StoredSite,
 ) -> None:
     site.nas_outage(300, change=failing("ledger"))
-    site.nas_outage(20, change=failing("shop"))
-    site.nas_outage(20, change=failing("music"))
+    site.nas_outage(20, change=failing("ledger", "shop"))
+    site.nas_outage(20, change=failing("music", "shop"))
+    assert {own.details.services: own.details.options for own in still_open(site)} == {
+        ("ledger.service",): ("--set", "duration=5m"),
+        ("shop.service",): (),
+        ("music.service",): (),
+    }
     site.nas_outage(60)
     (finding,) = still_open(site)
-    assert finding.details.options == ("--set", "duration=5m")
-    assert {"ledger.service", "music.service"} <= set(finding.details.services)
-    latest, stronger = finding.problem.split("; in a stronger drill: ")
-    assert ("music" in latest, "ledger" in stronger) == (True, True)
+    assert (finding.details.options, "ledger" in finding.problem) == (
+        ("--set", "duration=5m"),
+        True,
+    )
+
+
+def test_weaker_failure_keeps_the_text_of_a_stronger_one(site: StoredSite) -> None:
+    for seconds, reason in ((300, "corrupt"), (20, "slow"), (20, "late")):
+        failure = Judgement(name="own", target="app", verdict=Verdict.FAIL, reason=reason)
+        site.nas_outage(seconds, extra=(failure,))
+    assert [own.problem for own in still_open(site)] == ["late; in a stronger drill: corrupt"]
 
 
 def test_failures_of_different_kinds_of_strength_need_a_pass_with_both(site: StoredSite) -> None:
     both = {"protocols": ("nfs", "smb")}
     site.nas_outage(300, change=failing("ledger"))
-    site.nas_outage(20, values=lasting(20, **both), change=failing("music"))
+    site.nas_outage(20, values=lasting(20, **both), change=failing("ledger"))
     site.nas_outage(20, values=lasting(20, **both))
     (finding,) = still_open(site)
     assert finding.details.options == ("--set", "duration=5m", "--set", "protocols=nfs,smb")

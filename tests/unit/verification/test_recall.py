@@ -69,10 +69,10 @@ def races(*consumers):
         (
             stored("test_a", "b", options=("-x",)),
             "",
-            ["a drill 2...--arm rack -k test_a -x...", ""],
+            ["a drill 2...--arm rack -k test_a -x...", "findings repaired ...", ""],
         ),
-        (stored("test_a on twins", "b"), "", ["a drill on twins...--twin -k test_a...", ""]),
-        (stored("test_upgrade[a]", "b"), "", ["rehearse --upgrade --arm rack...", ""]),
+        (stored("test_a on twins", "b"), "", ["a drill on twins...--twin -k test_a...", "", ""]),
+        (stored("test_upgrade[a]", "b"), "", ["rehearse --upgrade --arm rack...", "", ""]),
     ],
 )
 def test_failure_from_an_earlier_run_lists_commands_to_rerun_the_check_and_close_the_finding(

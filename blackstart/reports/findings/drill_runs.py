@@ -1,0 +1,195 @@
+"""Convert stored drills to runs, with one failure for each independent cause."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from itertools import dropwhile, filterfalse, islice, takewhile
+from pathlib import Path
+
+from blackstart.errors import JournalError
+from blackstart.faults.base import PLAN
+from blackstart.invariants.came_back import NAME as CAME_BACK
+from blackstart.model import strength
+from blackstart.model.inventory import Inventory
+from blackstart.model.questions import repeats_comparison
+from blackstart.model.reasons import Reason
+from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.reports.drill.earlier import fault_took_effect
+from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.twin_drills import read_twin_drills
+from blackstart.reports.findings.declarations import is_explained_by
+from blackstart.reports.findings.deficiency import (
+    ON_TWINS,
+    Details,
+    Run,
+    Said,
+    finding_target,
+    id_of,
+)
+from blackstart.safety import journal
+from blackstart.safety.open_faults import PLANNED
+from blackstart.suites.judge import NAME as SUITE
+
+REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
+"""The command that runs each scenario which is not a drill."""
+_PATH = re.compile(r"if it is intended, add to `tolerate:` the path '(.+)'")
+_FIX = re.compile(r"; (on (?:a server|[\w.-]+): .+)", re.DOTALL)
+"""A journal has a loss's path only in its evidence, and its fix at the end of its reason."""
+_DISPLAY_PARAMETERS = ("notices", "foretold", strength.KEY)
+
+
+def runs_of_drills(
+    drills: Path, site: str, known: Collection[str], inventory: Inventory | None = None
+) -> Iterator[tuple[str, Run | None]]:
+    """Yield the name and ``Run`` of each of a site's drills, except those in ``known``.
+
+    The run is ``None`` for a drill that was only planned. An unfinished drill is yielded with an
+    empty name, and an unreadable one is skipped, so that neither becomes known and both are read
+    again next time.
+    """
+    for directory in (file.parent for file in journal.journals(drills)):
+        if directory.name in known:
+            continue
+        summary = read_summary(directory)
+        if summary is not None and summary.site == site:
+            run = None if summary.plan_only else run_of_drill(summary, directory, inventory)
+            yield (directory.name if summary.complete else ""), run
+
+
+def runs_of_twin_drills(
+    drills: Path, site: str, known: Collection[str], inventory: Inventory | None = None
+) -> Iterator[tuple[str, Run]]:
+    """Yield the same as ``runs_of_drills`` for twin drills, whose names end in ``ON_TWINS``."""
+    skip = {name.removesuffix(ON_TWINS) for name in known if name.endswith(ON_TWINS)}
+    for directory, summary in read_twin_drills(drills, site, skip):
+        name = directory.name + ON_TWINS if summary.complete else ""
+        yield name, run_of_drill(summary, directory, inventory)
+
+
+def read_summary(directory: Path) -> Summary | None:
+    """Return a drill's summary, or ``None`` if the drill is missing or damaged."""
+    try:
+        return stored_summary(directory)
+    except (JournalError, ValueError, LookupError, OSError):
+        return None
+
+
+def time_span(summary: Summary) -> tuple[datetime, datetime]:
+    """Return when a drill began and ended."""
+    began = datetime.fromisoformat(summary.started).astimezone(UTC)
+    return began, began + timedelta(seconds=summary.duration_s)
+
+
+def finding_ids(summary: Summary) -> tuple[str, ...]:
+    """Return IDs that the ``findings`` commands accept for the failures of a drill."""
+    failures = filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))
+    ids = (
+        id_of((_source(summary), failure.name, finding_target(summary, failure)), _path(failure))
+        for failure in failures
+    )
+    return tuple(dict.fromkeys(ids))
+
+
+def details_of_drill(summary: Summary) -> Details:
+    """Return the details that all failures of a drill share."""
+    suites = (judgement for judgement in summary.invariants if judgement.name == SUITE)
+    arguments = dict.fromkeys(word for suite in suites for word in suite.evidence)
+    options = (*arguments, *summary.strength.options())
+    return Details(drill=summary.id, fault=summary.fault, targets=summary.targets, options=options)
+
+
+def run_of_drill(summary: Summary, directory: Path, inventory: Inventory | None = None) -> Run:
+    """Convert a drill to a ``Run``. A pass counts only if the fault took effect.
+
+    With an inventory, a declared item that failed because of a host's loss is part of that loss.
+    """
+    grouped: dict[tuple[str, str], list[Judgement]] = {}
+    for judgement in filterfalse(repeats_comparison, summary.invariants):
+        key = judgement.name, finding_target(summary, judgement)
+        grouped.setdefault(key, []).append(judgement)
+    plan = _plan_digest(summary, directory)
+    details = details_of_drill(summary).model_copy(update={"plan": plan})
+    results = {key: _combine(summary, own, details) for key, own in grouped.items()}
+    if inventory is not None:
+        _fold_symptoms(results, _source(summary), inventory)
+    began, ended = time_span(summary)
+    whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
+    return Run(_source(summary), summary.id, ended, results, whole, summary.strength, plan, began)
+
+
+def _source(summary: Summary) -> str:
+    return summary.scenario + ON_TWINS if summary.twin else summary.scenario
+
+
+def _combine(summary: Summary, judgements: Sequence[Judgement], details: Details) -> Said:
+    """Combine the judgements of one invariant on one target."""
+    verdicts = {judgement.verdict for judgement in judgements}
+    if Verdict.FAIL not in verdicts:
+        return Said(worst(verdicts) if fault_took_effect(summary) else Verdict.UNPROVEN)
+    by_path: dict[str, list[Judgement]] = {}
+    for judgement in judgements:
+        if judgement.verdict is Verdict.FAIL:
+            by_path.setdefault(_path(judgement), []).append(judgement)
+    causes = {path: _cause(summary, path, own, details) for path, own in by_path.items()}
+    is_complete = fault_took_effect(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
+    return Said(Verdict.FAIL, causes=causes, unread=() if is_complete else ("",))
+
+
+def _cause(summary: Summary, path: str, failures: Sequence[Judgement], details: Details) -> Said:
+    problem = "; ".join(dict.fromkeys(failure.reason for failure in failures))
+    fix = _FIX.search(problem) if path else None
+    # The undo has restarted what did not restart by itself.
+    works = failures[0].name == Reason.NOT_HEALED and summary.marks.reverted_at is not None
+    update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
+    details = details.model_copy(update=update)
+    return Said(Verdict.FAIL, problem, details=details, fix=fix[1] if fix else "")
+
+
+def _path(judgement: Judgement) -> str:
+    lines = judgement.evidence if judgement.name in (CAME_BACK, Reason.FIRST_BOOT) else ()
+    return next((match[1] for line in lines if (match := _PATH.fullmatch(line))), "")
+
+
+def _consequences(summary: Summary, path: str) -> Iterator[str]:
+    """Yield the paths of what followed from a loss; a host's table lists them below it."""
+    rows = (row for host in summary.hosts for row in host.rows)
+    below = islice(dropwhile(lambda row: (row.result, row.path) != ("lost", path), rows), 1, None)
+    return (row.path for row in takewhile(lambda row: row.result == "consequence", below))
+
+
+def _fold_symptoms(results: dict[tuple[str, str], Said], source: str, inventory: Inventory) -> None:
+    """Remove the failures that a loss explains, and let their IDs refer to that loss."""
+    losses = [(result.causes, path) for result in results.values() for path in result.causes]
+    for key in [key for key, result in results.items() if result.causes.keys() == {""}]:
+        for causes, path in losses:
+            cause = causes[path]
+            if is_explained_by(key, cause.details.paths, inventory):
+                causes[path] = replace(cause, aliases=(*cause.aliases, id_of((source, *key))))
+                del results[key]
+                break
+
+
+def _plan_digest(summary: Summary, directory: Path) -> str:
+    """Identify a real drill's faults and targets, without their strength; empty if unknown."""
+    if summary.twin or summary.scenario.partition("[")[0] in REHEARSALS:
+        return ""
+    try:
+        entries = journal.read(directory / journal.FILE_NAME).of(PLANNED)
+        plans = [PLAN.validate_python(entry.data["plan"]) for entry in entries]
+    except (JournalError, ValueError, LookupError):
+        return ""
+    faults = [
+        (
+            (plan.fault, plan.target, sorted(plan.stopped_units)),
+            (plan.planned_downtime_s, plan.extra_downtime_s),
+            {key: own for key, own in plan.parameters.items() if key not in _DISPLAY_PARAMETERS},
+        )
+        for plan in plans
+    ]
+    digest = hashlib.sha256(json.dumps(faults, sort_keys=True).encode())
+    return digest.hexdigest()[:16] if plans else ""

@@ -1,0 +1,54 @@
+"""Bring the findings of earlier formats up to date."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.twin_drills import drill_directory
+from blackstart.reports.findings.deficiency import VERIFY, Deficiency, Details, Said
+from blackstart.reports.findings.drill_runs import details_of_drill, read_summary, run_of_drill
+from blackstart.reports.findings.strengths import STRONGER
+
+
+def with_drill_details(finding: Deficiency, drills: Path, site: str) -> Deficiency:
+    """Migrate a drill's finding from format 1. If its drill is gone, it concerns the whole site."""
+    if finding.source == VERIFY or finding.closed is not None or finding.details.drill:
+        return finding
+    details = Details(drill=finding.found_by, targets=(site,))
+    if summary := read_summary(drill_directory(drills, finding.found_by)):
+        details = details_of_drill(summary)
+    return finding.model_copy(update={"details": details})
+
+
+def split_by_cause(finding: Deficiency, drills: Path) -> Iterator[Deficiency]:
+    """Yield one finding for each loss in a finding of format 5; the first keeps the ID."""
+    if finding.source != VERIFY and not finding.failed_in:
+        names = dict.fromkeys(filter(None, (finding.found_by, finding.details.drill)))
+        finding = finding.model_copy(update={"failed_in": tuple(names)})
+    causes = {} if finding.closed or finding.item else _causes(finding, drills)
+    if not any(causes):
+        yield finding
+        return
+    for index, (path, cause) in enumerate(causes.items()):
+        update = {
+            "item": path,
+            "original_id": finding.id if index == 0 and "" not in causes else "",
+            "problem": cause.problem,
+            "severity": cause.severity,
+            "fix": cause.fix,
+            "details": cause.details.model_copy(update={"options": finding.details.options}),
+        }
+        yield finding.model_copy(update=update)
+
+
+def _causes(finding: Deficiency, drills: Path) -> dict[str, Said]:
+    if finding.source == VERIFY:
+        return Said(Verdict.FAIL, details=finding.details).by_cause()
+    directory = drill_directory(drills, finding.details.drill)
+    summary = read_summary(directory)
+    if summary is None or STRONGER in finding.problem:  # the latest drill lacks some of its losses
+        return {}
+    result = run_of_drill(summary, directory).said.get(finding.key[1:])
+    return result.causes if result else {}
