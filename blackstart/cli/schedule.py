@@ -19,6 +19,7 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.quantities import parse_duration
 from blackstart.monitoring import systemd
+from blackstart.monitoring.outlook import next_drill_time, read_outlook
 from blackstart.monitoring.schedule import (
     MAX_DELAY_S,
     PREFIX,
@@ -115,20 +116,34 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
         line = cron_command(new.directory, new.drill_command(sys.executable))
         raise UsageError(f"this machine does not run systemd; use this in cron or CI: {line}")
     first_run = systemd.next_elapse(calendar, datetime.now(UTC))
+    first_run = next_drill_time(new) or first_run
     install_schedule(new)
     save_outcome(new, NOT_YET)
     click.echo(f"{name}: the next run is on {first_run:%a %Y-%m-%d %H:%M} UTC")
-    if os.geteuid() != 0:
-        click.echo(
-            "the timer stops when you log out; to keep it running: "
-            "sudo loginctl enable-linger $USER"
-        )
+    if warning := systemd.logout_warning():
+        click.echo(warning)
     click.echo(f"to run the drill now, attended: {blackstart_command(f'schedule run {name}')}")
+    click.echo(f"the next run {_describe_outlook(new)}")
+
+
+def _describe_outlook(stored: Schedule) -> str:
+    """Say whether the next run would be refused, with a line for each further reason or note."""
+    try:
+        if (due := next_drill_time(stored)) is None:
+            return "will start no drill"
+        outlook = read_outlook(stored, due)
+    except Unproven as error:
+        return f"was not checked, because {error}"
+    reasons = "\n  and ".join(dict.fromkeys(item.text for item in outlook.obstacles))
+    summary = f"WOULD BE REFUSED: {reasons}" if reasons else "has no known obstacle"
+    return "\n  note: ".join((summary, *outlook.notes))
 
 
 @schedule.command(name="list")
 def list_schedules() -> None:
     """List the schedules, with the last result and the next run of each.
+
+    It says whether the next run would be refused for a reason that is already known.
 
     Exit code 0: all timers are active; 1: a timer is not, so its drill will not run.
     """
@@ -153,7 +168,9 @@ def list_schedules() -> None:
         except UsageError as error:
             about, active = str(error), False
         if active:
-            click.echo(f"{name}: {about}; next {timer.get('NextElapseUSecRealtime', 'never')}")
+            due = timer.get("NextElapseUSecRealtime")
+            upcoming = f"next {due}, which {_describe_outlook(stored)}" if due else "next never"
+            click.echo(f"{name}: {about}; {upcoming}")
         else:
             inactive += 1
             start = " ".join([*systemd.systemctl_prefix(), "start", file.name])
@@ -162,6 +179,8 @@ def list_schedules() -> None:
             service.name, "ActiveState", "Result", "ExecMainStatus", "ExecMainStartTimestamp"
         )
         click.echo(f"  {_describe_last_run(timer.get('LastTriggerUSec'), properties, recorded)}")
+    if timers and (warning := systemd.logout_warning()):
+        click.echo(warning)
     sys.exit(1 if inactive else 0)
 
 
@@ -248,7 +267,7 @@ def run(name: str, timed: bool) -> None:
     os.chdir(stored.directory)
     drills = notify.drills_directory(stored.words)
     before = notify.list_journal_files(drills)
-    code = run_forwarding_signals(stored.drill_command(sys.executable, unattended=timed))
+    code = run_forwarding_signals(stored.own_command(sys.executable, unattended=timed))
     if timed:
         save_outcome(stored, _describe_exit_code(code))
     if timed and notify.list_journal_files(drills) == before:

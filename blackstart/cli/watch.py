@@ -134,11 +134,8 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
         f"{watch_unit(inventory.site)}.timer; results are stored in {site_path('').absolute()}",
     )
     _print("page", str(publish.status_page_file(inventory).absolute()))
-    if os.geteuid() != 0:
-        _print(
-            "note",
-            "the timer stops when you log out; to keep it on: sudo loginctl enable-linger $USER",
-        )
+    if warning := systemd.logout_warning():
+        _print("note", warning)
     if inventory.notify is None or not inventory.notify.to:
         _print("note", "no notifications will be sent: add `notify:` to the inventory")
     else:

@@ -332,6 +332,7 @@ class Admission:
             test=terms.test,
             by=user_at_host(),
             **({"unattended": True} if terms.unattended else {}),
+            **({} if terms.watched or terms.unattended else {"unwatched": True}),
             **({"inventory": file} if (file := inventory_file()) else {}),
             **numbered,
             parts=parts,

@@ -3,6 +3,7 @@
 - ``watch/``: the nightly ``verify`` (``blackstart watch``).
 - ``schedule``, ``schedule_result``: unattended drills (``blackstart schedule``).
 - ``systemd``: the timers that start both.
+- ``outlook``: whether the next run of a schedule would be refused.
 - ``notify``, ``message``: notifications through Apprise, and the heartbeat.
 - ``publish``: the status page, ``metrics`` for Prometheus, and ``home_assistant``.
 """

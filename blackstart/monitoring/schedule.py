@@ -97,6 +97,10 @@ class Schedule(BaseModel):
         options += ["--refuse-blockers"] * (self.refuses_blockers and unattended)
         return [python, "-P", "-m", "blackstart", "drill", *options, *["--unattended"] * unattended]
 
+    def own_command(self, python: str, *, unattended: bool = True) -> list[str]:
+        """Return ``drill_command`` for an installed schedule, whose refusals can then name it."""
+        return [*self.drill_command(python, unattended=unattended), f"--of-schedule={self.name}"]
+
 
 def format_service(schedule: Schedule, python: str, state: str = "") -> str:
     """Return the text of the service file.

@@ -6,7 +6,9 @@ Root uses the system's service manager; any other user uses their own (``systemc
 from __future__ import annotations
 
 import os
+import pwd
 import re
+import shlex
 import subprocess
 from collections.abc import Mapping
 from contextlib import suppress
@@ -19,11 +21,25 @@ from blackstart.pace import paced
 TIMEOUT_S = paced(30.0)
 RUNTIME_DIRECTORY = Path("/run/systemd/system")
 """This directory exists only if systemd is running (sd_booted(3))."""
+LINGER_DIRECTORY = Path("/var/lib/systemd/linger")
+"""Has a file for each user whose service manager runs without a login."""
 
 
 def is_running() -> bool:
     """Return whether systemd manages this machine."""
     return RUNTIME_DIRECTORY.is_dir()
+
+
+def logout_warning() -> str:
+    """Return a warning if the current user's timers stop at logout, or else an empty string."""
+    try:
+        user = pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:
+        user = str(os.geteuid())
+    if os.geteuid() == 0 or os.path.lexists(LINGER_DIRECTORY / user):
+        return ""
+    fix = f"sudo loginctl enable-linger {shlex.quote(user)}"
+    return f"the timer stops when you log out; to keep it running: {fix}"
 
 
 def unit_directory() -> Path:

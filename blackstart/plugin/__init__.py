@@ -11,10 +11,10 @@ from __future__ import annotations
 import gc
 import os
 import sys
-from collections.abc import Generator, Iterator, Mapping
+from argparse import SUPPRESS
+from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import UTC, datetime
 from functools import partial
 from inspect import isfunction
 from pathlib import Path
@@ -26,7 +26,7 @@ import pytest
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
-from blackstart.pace import SLOWNESS, paced
+from blackstart.pace import SLOWNESS
 from blackstart.plugin import settings, suites, twin
 from blackstart.plugin.census import (
     checked_inventory,
@@ -35,7 +35,7 @@ from blackstart.plugin.census import (
     prepare_checks,
     session_site,
 )
-from blackstart.plugin.consent_hints import want_consent
+from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.looking import (
     boot_graph,
     boot_prediction,
@@ -73,7 +73,6 @@ from blackstart.plugin.targets import (
     TARGETS,
     guests_checked,
     is_provided_by_user,
-    is_selected_by_name,
     node,
     parametrize_drill_targets,
     parametrize_servers,
@@ -84,6 +83,7 @@ from blackstart.plugin.targets import (
     willing_guest,
     willing_host,
 )
+from blackstart.plugin.terms import WAIVED, terms_of
 from blackstart.plugin.together import YOUNG, AllTargets, parameter_names, target_parameters
 from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.runtime.invocation import blackstart_command, repeating_options
@@ -131,7 +131,6 @@ NO_GUEST = Cause(
     "declare the guests under `guests:`; blackstart discover lists those with a known address",
 )
 INVENTORY = pytest.StashKey["Inventory"]()
-WAIVED = pytest.StashKey[Mapping[str, str]]()
 UNASKED = pytest.StashKey[bool]()
 SIMULATED = pytest.StashKey[Simulated]()
 """The stash key of the simulated site; it is set only with ``--simulated``."""
@@ -249,6 +248,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=DRILLS,
         help="the directory in which drills store their evidence (default: %(default)s)",
     )
+    # `blackstart schedule` passes these.
+    group.addoption("--of-schedule", default="", help=SUPPRESS)
+    group.addoption("--outlook", help=SUPPRESS)
+    group.addoption("--outlook-at", type=float, help=SUPPRESS)
     add_options(group)
     settings.add_options(group)
     suites.add_options(group)
@@ -347,6 +350,10 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(Own(config), "blackstart-own")
         service_drills = ServiceDrills(config, inventory, _service_source)
         config.pluginmanager.register(service_drills, "blackstart-services")
+    if inventory is not None and config.getoption("outlook"):
+        from blackstart.plugin.outlook import OutlookWriter
+
+        config.pluginmanager.register(OutlookWriter(inventory), "blackstart-outlook")
     if file or inventory is not None:
         from blackstart.plugin.accounting import Accounting
         from blackstart.plugin.checks import Findings
@@ -387,18 +394,20 @@ def _service_source(metafunc: pytest.Metafunc) -> ServiceSource:
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
-    """Print what a node's consent covers, and the whole plan if the rack is not running."""
+    """Print the drills that the user may not expect, and the plan if the rack is not running."""
     from blackstart.plugin.targets import describe_drills_on_nodes, describe_planned_drill
 
+    matches = [*describe_file_matches(config, items)]
     if not config.stash.get(UNASKED, False):
         is_plan = config.getoption("plan") and INVENTORY in config.stash
-        return describe_drills_on_nodes(items, _inventory_of(config)) if is_plan else []
+        return matches + (describe_drills_on_nodes(items, _inventory_of(config)) if is_plan else [])
     told = [describe_planned_drill(item, _inventory_of(config)) for item in items]
     return [
         "the practice rack is not running, so this plan comes from the inventory and "
         "no guard was run; "
         f"to include the guards, first run: {blackstart_command('rack up')}",
         *filter(None, told),
+        *matches,
     ]
 
 
@@ -546,48 +555,20 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
     from blackstart.connect.locate import location_of
     from blackstart.drill import Drill
-    from blackstart.model.quantities import parse_duration
     from blackstart.plugin.display import drill_observers
     from blackstart.plugin.drill_forecast import DrillForecaster
     from blackstart.plugin.last_reads import last_reads_of
-    from blackstart.safety.lease import lease_directory
-    from blackstart.safety.terms import Terms, unused_path
 
-    marker = request.node.get_closest_marker("drill")
-    if marker is None or "budget" not in marker.kwargs:
-        raise UsageError(f"{request.node.nodeid}: add @pytest.mark.drill(fault=..., budget='5m')")
     config = request.config
-    if config.getoption("attended") and config.getoption("unattended"):
-        raise UsageError("give --attended or --unattended, not both")
-    overrides = settings.checked_settings(request.session)
-    duration = settings.duration_of(request.node, marker)
-    drills = config.rootpath / str(config.getoption("drills"))
-    plan_only = bool(config.getoption("plan"))
-    stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
-    name = f"{stamp}-{request.node.name}".translate(str.maketrans("[]/", "--_")).rstrip("-")
-    simulated = config.stash.get(SIMULATED, None)
-    scratch = plan_only and simulated is None
-    directory = unused_path((request.getfixturevalue("tmp_path") if scratch else drills) / name)
-    terms = Terms(
-        scenario=request.node.name,
-        budget_s=paced(parse_duration(marker.kwargs["budget"])),
-        armed=config.getoption("arm") if simulated is None else site.inventory.site,
-        directory=directory,
-        drills=drills,
-        leases=lease_directory()
-        if simulated is None
-        else simulated.reset_for_drill(request, directory),
-        plan_only=plan_only,
-        waive=config.stash[WAIVED],
-        attended=bool(config.getoption("attended")),
-        unattended=bool(config.getoption("unattended")),
-        test=request.node.nodeid,
-        named=is_selected_by_name(config, request.node.originalname),
-        environment=location_of(site.inventory).describe() if simulated is None else {},
-        settings=overrides,
-        duration=duration,
-        want_consent=partial(want_consent, config, request.node.nodeid),
-    )
+    terms = terms_of(request.node, is_unattended=config.getoption("unattended"))
+    if (simulated := config.stash.get(SIMULATED, None)) is not None:
+        leases = simulated.reset_for_drill(request, terms.directory)
+        terms = replace(terms, armed=site.inventory.site, leases=leases, watched=True)
+    else:
+        terms = replace(terms, environment=location_of(site.inventory).describe())
+        if terms.plan_only:
+            scratch = request.getfixturevalue("tmp_path")
+            terms = replace(terms, directory=scratch / terms.directory.name)
     if (twins := config.stash.get(TWINS, None)) is not None:
         terms = replace(terms, leases=twins.leases, environment=twins.environment)
         terms = replace(terms, armed=site.inventory.site, attended=True)
@@ -597,7 +578,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         terms = with_known_state(request, site.inventory, terms)
     observers = drill_observers(config, site.clock, simulated=simulated is not None)
     forecaster = DrillForecaster.for_site(config, site)
-    own = suites.suites_of(request.node, marker)
+    own = suites.suites_of(request.node, request.node.get_closest_marker("drill"))
     made = Drill(
         site,
         terms,

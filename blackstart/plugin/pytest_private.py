@@ -6,7 +6,7 @@ pytest changes the private one, a run ends at its start, before anything is arme
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Set
 from dataclasses import dataclass
 
 import pytest
@@ -43,6 +43,17 @@ def fixture_definitions(node: pytest.Item | pytest.Collector, name: str) -> list
         return [Definition(each.func, tuple(each.argnames), bool(each.params)) for each in found]
     except (AttributeError, TypeError) as error:
         raise _unsupported(str(error)) from error
+
+
+def matches_keywords(expression: str, keywords: Set[str]) -> bool:
+    """Return whether a ``-k`` expression selects a test with these keywords; true if unknown."""
+    try:
+        from _pytest.mark import KeywordMatcher
+        from _pytest.mark.expression import Expression
+
+        return Expression.compile(expression).evaluate(KeywordMatcher(keywords))
+    except (ImportError, AttributeError, TypeError):
+        return True
 
 
 def require_supported_pytest(session: pytest.Session) -> None:

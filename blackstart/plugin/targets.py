@@ -394,14 +394,20 @@ def lacks_target(item: pytest.Item) -> bool:
     return any(values[name] is None for name in FIXTURES if name in values)
 
 
+def target_of(item: pytest.Item) -> str:
+    """Return the host or site that a drill's fixture names, or "" if it has no such fixture."""
+    values = current_parameters(item)
+    target = next((str(values[name]) for name in FIXTURES if values.get(name)), "")
+    return target or getattr(values.get(SERVICE_FIXTURE), "host", "")
+
+
 def describe_planned_drill(item: pytest.Item, inventory: Inventory) -> str:
     """Describe a drill's fault, target and consent in one line; return "" for other tests."""
     marker = item.get_closest_marker("drill")
     values = current_parameters(item)
     if marker is None or values.get(SERVICE_FIXTURE, "") is None:
         return ""
-    target = next((str(values[name]) for name in FIXTURES if values.get(name)), "")
-    target = target or getattr(values.get(SERVICE_FIXTURE), "host", "")
+    target = target_of(item)
     fault = marker.kwargs.get("fault", "an undeclared fault")
     consent = inventory.may_break(target).get(fault)
     until = f" (consent until {consent.until})" if consent is not None else ""

@@ -71,6 +71,17 @@ def _acquire_lock(held: ExitStack, path: Path, stop: str) -> int:
     return file
 
 
+def is_drill_running(site: str) -> bool:
+    """Return whether a drill or rehearsal on this machine holds the site's lock."""
+    flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
+    try:
+        with os.fdopen(os.open(machine_directory() / f"{site}.json", flags)) as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
 def can_lock_site(site: str, directory: Path) -> bool:
     """Return whether the site's lock file exists or can be created.
 

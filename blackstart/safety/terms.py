@@ -91,7 +91,9 @@ class Terms:
     - ``environment``: a description of the machines, for reports.
     - ``waive``: the user's reason for overriding each waived guard.
     - ``attended``: a person is next to the machines.
-    - ``unattended``: nobody is watching.
+    - ``unattended``: nobody is watching, so the drill needs earlier attended passes.
+    - ``watched``: a pass counts as an attended one, unless the drill is ``unattended``.
+    - ``schedule``: the name of the schedule that started the drill, if any.
     - ``named``: the scenario was selected by its name, not as one of many.
     - ``blockers``: returns the open blockers of what a plan affects; ``refuse_blockers`` makes them
       refuse the drill, and ``confirm`` asks the user a question about them.
@@ -119,6 +121,8 @@ class Terms:
     settings: Mapping[str, Value] = field(default_factory=dict)
     duration: float | Literal["auto"] | None = None
     want_consent: Callable[[str, str, Mapping[str, Value]], None] = lambda *_: None
+    watched: bool = True
+    schedule: str = ""
 
 
 def unused_path(directory: Path) -> Path:

@@ -6,6 +6,7 @@ The entry point is ``run.run_watch``, which ``blackstart watch run`` calls once 
 - ``fingerprint``: each host's kernel, packages and /etc, and how they changed.
 - ``reboots``: whether a host has rebooted since the last run.
 - ``twins``: which hosts need a twin tonight.
+- ``schedules``: which scheduled drills would be refused.
 - ``verifying``: the ``verify`` subprocess.
 - ``compare``, ``report``: new and fixed findings, and the notification about them.
 - ``state``: what is stored between runs, including undelivered notifications.

@@ -31,6 +31,7 @@ class News:
 
     Attributes:
         overdue: A line for each finding that has become overdue.
+        schedules: Lines about the scheduled drills that would be refused.
         notices: Sentences about the watch itself, such as a missed run.
         host_changes: Lines that say what changed on the affected hosts.
     """
@@ -38,6 +39,7 @@ class News:
     findings: Comparison = field(default_factory=Comparison)
     reboots: list[ObservedBoot] = field(default_factory=list)
     overdue: list[str] = field(default_factory=list)
+    schedules: list[str] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
     host_changes: list[str] = field(default_factory=list)
 
@@ -48,7 +50,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     new_error = mask_measurements(after.error) != mask_measurements(before.error)
     compared = news.findings
     if verdict is previous and not any(
-        (compared.has_news, news.reboots, news.overdue, news.notices, new_error)
+        (compared.has_news, news.reboots, news.overdue, news.schedules, news.notices, new_error)
     ):
         return None
     lines = [f"The watch could not run verify: {after.error}"] if after.error else []
@@ -64,6 +66,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
             it for it in compared.problems if is_critical_failure(it) and it not in announced
         )
         lines += _list_findings("Still open", blockers, with_fix=True)
+    lines += news.schedules
     lines += _list_findings("Could not check", compared.unproven)
     lines += _list_findings("Fixed", compared.fixed)
     lines += _list_findings("No longer applies", compared.gone)

@@ -27,6 +27,7 @@ from blackstart.monitoring.watch.report import (
     compose_notification,
     describe_host_changes,
 )
+from blackstart.monitoring.watch.schedules import track_schedules
 from blackstart.monitoring.watch.state import (
     QueuedMessage,
     TwinResult,
@@ -45,6 +46,7 @@ from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.redaction import mask
+from blackstart.safety.lease import is_drill_running
 
 FingerprintReader = Callable[[Inventory], Mapping[str, Fingerprint]]
 
@@ -111,6 +113,9 @@ def run_watch(options: RunOptions, read_fingerprints: FingerprintReader) -> RunR
             after = _verify_and_compare(inventory, options, read_fingerprints, before, news)
         after = _with_next_run(after, options, started)
         silent = options.baseline and before.last_run is None
+        if inventory is not None and not silent:
+            obstacles, news.schedules = track_schedules(options.inventory_file, before.obstacles)
+            after = after.model_copy(update={"obstacles": obstacles})
         notification = None if silent else compose_notification(before, after, news)
         after = _save_and_deliver(after, notification)
         if inventory is not None:
@@ -146,7 +151,7 @@ def _verify_and_compare(
     try:
         verifying.wait_for_drill(inventory.site)
         seen = _observe_site(inventory, options, read_fingerprints(inventory), before)
-        if verifying.is_drill_running(inventory.site):  # it started during the verify
+        if is_drill_running(inventory.site):  # it started during the verify
             verifying.wait_for_drill(inventory.site)
             seen = _observe_site(inventory, options, read_fingerprints(inventory), before)
     except (BlackstartError, OSError) as error:

@@ -21,8 +21,10 @@ from blackstart.monitoring.watch.timing import format_time
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.safety.private import private_directory, write_private
 
-FORMAT = 3
-"""Format 1 has no ``boots``. In format 2, findings have no ``origin``, ``path`` or ``services``."""
+FORMAT = 4
+"""Format 1 has no ``boots``. In format 2, findings have no ``origin``, ``path`` or ``services``.
+Format 3 has no ``obstacles``.
+"""
 DIRECTORY = VERIFIED.parent / "watch"
 DECISION_WORDS = {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}
 
@@ -72,6 +74,7 @@ class WatchState(Record):
         problems: The failed and unproven findings that have already been reported.
         overdue: The ID and due date of each overdue finding that has already been reported.
         boots: The id of each observed reboot that has already been reported.
+        obstacles: The key of each obstacle to a scheduled drill that has already been reported.
         latest: Each host's most recent fingerprint.
         good: Each host's fingerprint from the last run in which it had no critical failure.
     """
@@ -89,6 +92,7 @@ class WatchState(Record):
     problems: tuple[Finding, ...] = ()
     overdue: tuple[str, ...] = ()
     boots: tuple[str, ...] = ()
+    obstacles: tuple[str, ...] = ()
     twins: dict[str, TwinResult] = Field(default_factory=dict)
     latest: dict[str, Fingerprint] = Field(default_factory=dict)
     good: dict[str, Fingerprint] = Field(default_factory=dict)

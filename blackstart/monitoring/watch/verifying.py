@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
-import os
 import subprocess
 import tempfile
 import threading
@@ -23,7 +21,7 @@ from blackstart.pace import paced
 from blackstart.reports.history.verifications import TWIN_BOOTS
 from blackstart.runtime.invocation import module_command
 from blackstart.runtime.signals import child_environment
-from blackstart.safety.place import machine_directory
+from blackstart.safety.lease import is_drill_running
 
 VERIFY_TIMEOUT_S = paced(6 * 3600.0)
 """A last resort: ``verify`` and each twin have shorter timeouts of their own."""
@@ -111,17 +109,6 @@ def _run_and_relay_errors(command: Sequence[str]) -> tuple[int, str]:
         finally:
             timeout.cancel()
             child.terminate()
-
-
-def is_drill_running(site: str) -> bool:
-    """Return whether a drill or rehearsal on this machine holds the site's lock."""
-    flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
-    try:
-        with os.fdopen(os.open(machine_directory() / f"{site}.json", flags)) as lock:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False
 
 
 def wait_for_drill(site: str) -> None:

@@ -9,6 +9,7 @@ import threading
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -20,10 +21,13 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity, decide
+from blackstart.model.outlook import Obstacle, Outlook
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import VerifyResult
+from blackstart.monitoring import systemd
 from blackstart.monitoring.notify import DRILLS
-from blackstart.monitoring.watch import run, verifying
+from blackstart.monitoring.schedule import Schedule, format_service
+from blackstart.monitoring.watch import run, schedules, verifying
 from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.run import RunOptions, run_watch
 from blackstart.monitoring.watch.server import serving_status
@@ -347,6 +351,41 @@ def test_nightly_watch_reports_a_broken_inventory_to_the_last_known_notification
     state_file("home").unlink()
     with pytest.raises(UsageError, match=r"home\.yaml"):
         site.night()
+
+
+def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(site, monkeypatch):
+    units = site.file.parent
+    for name, inventory in (("monthly", site.file), ("other", units / "other.yaml")):
+        stored = Schedule(
+            name=name, site="home", inventory=str(inventory), directory="/", calendar="monthly"
+        )
+        (units / f"blackstart-{name}.service").write_text(format_service(stored, "python"))
+        (units / f"blackstart-{name}.timer").touch()
+    timer = {"ActiveState": "active"}
+    monkeypatch.setattr(systemd, "unit_directory", lambda: units)
+    monkeypatch.setattr(systemd, "read_properties", lambda *_: timer)
+    monkeypatch.setattr(schedules, "next_drill_time", lambda _: datetime.now(UTC))
+
+    def night(*texts, error=None):
+        outlook = Outlook(obstacles=[Obstacle(key="consent", text=text) for text in texts])
+        monkeypatch.setattr(
+            schedules, "read_outlook", Mock(return_value=outlook, side_effect=error)
+        )
+        return site.night()
+
+    assert not night()
+    earlier = json.loads(state_file("home").read_text()) | {"format": 3}
+    del earlier["obstacles"]
+    state_file("home").write_text(json.dumps(earlier))
+    (sent,) = night("extend `until:`")
+    assert "The drill monthly on " in str(sent)
+    assert str(sent).count("extend `until:`") == 1
+    assert not night(error=Unproven("a drill is running"))
+    assert not night("the same, a day older")
+    assert not night()
+    assert night("extend `until:`")
+    timer["ActiveState"] = "inactive"
+    assert "start blackstart-monthly.timer" in str(night())
 
 
 @pytest.mark.parametrize("content", ["", "[]", '{"format": 1}', '{"format": "x"}', "\0"])

@@ -366,6 +366,7 @@ def test_clock_may_be_behind_the_newest_journal_by_one_day(tmp_path, behind_s, i
         ([drill()] * 4, 3),
         ([drill(), None, drill()[:1], drill(verdict="fail"), drill()], 2),
         ([drill(site="other"), drill(scenario="other"), drill(unattended=True)], 0),
+        ([drill(unwatched=True), drill()], 1),
         ([drill(("drill.end", {"verdict": "fail"}))], 1),
     ],
 )

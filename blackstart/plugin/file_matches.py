@@ -1,0 +1,30 @@
+"""Name the drills that ``-k`` selects only through the name of their file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+import pytest
+
+from blackstart.plugin.pytest_private import matches_keywords
+from blackstart.plugin.targets import lacks_target
+
+
+def describe_file_matches(config: pytest.Config, items: Iterable[pytest.Item]) -> Iterator[str]:
+    """Yield a sentence for each such scenario, with the expression that leaves it out."""
+    expression = config.getoption("keyword").strip()
+    by_scenario: dict[tuple[str, str], list[str]] = {}
+    for item in items if expression else ():
+        marker = item.get_closest_marker("drill")
+        if marker is None or item.get_closest_marker("skip"):
+            continue
+        if not matches_keywords(expression, set(item.keywords) - {item.path.name}):
+            function = item.name.partition("[")[0]
+            name = function if lacks_target(item) else item.name
+            by_scenario.setdefault((function, item.path.name), []).append(name)
+    grouped = f"({expression})" if " " in expression else expression
+    for (function, file), names in by_scenario.items():
+        yield (
+            f"-k selects {', '.join(names)} only because it matches the file name {file}; "
+            f"to leave that out: -k '{grouped} and not {function}'"
+        )

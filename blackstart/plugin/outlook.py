@@ -1,0 +1,132 @@
+"""``--outlook``: run the guards that can already decide about a later, unattended run.
+
+No scenario or fixture runs and the site is not locked, so this is safe at any time. The guards get
+the plan that the scenario's latest drill has recorded, or else the fault and target of its test.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+import pytest
+from pydantic import ValidationError
+
+from blackstart.drivers.base import Site
+from blackstart.drivers.time import SystemClock
+from blackstart.errors import BlackstartError, JournalError
+from blackstart.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.model import strength
+from blackstart.model.facts import SiteFacts
+from blackstart.model.fault_parameters import limited_to
+from blackstart.model.fault_settings import settings_for
+from blackstart.model.fault_table import kind_of
+from blackstart.model.inventory import Inventory
+from blackstart.model.outlook import Obstacle, Outlook
+from blackstart.plugin.census import connect_site
+from blackstart.plugin.file_matches import describe_file_matches
+from blackstart.plugin.known_state import open_blockers
+from blackstart.plugin.targets import lacks_target, target_of
+from blackstart.plugin.terms import terms_of
+from blackstart.runtime.redaction import mask
+from blackstart.safety.guard import GUARDS, Request, run_guards
+from blackstart.safety.guards.practised import journals_of_scenario
+from blackstart.safety.journal import read
+from blackstart.safety.open_faults import PLANNED
+from blackstart.safety.terms import Terms
+
+DATED_GUARDS = frozenset({"consent", "window"})
+"""The guards that decide for the time of the run."""
+PERSISTENT_GUARDS = frozenset({"not-halted", "practised", "nothing-open", "blockers"})
+"""The guards whose refusal lasts until the user acts, unlike that for a running backup."""
+
+
+@dataclass
+class _ClockAt(SystemClock):
+    at: float
+
+    def wall(self) -> float:
+        return self.at
+
+
+@dataclass(eq=False)
+class OutlookWriter:
+    """A pytest plugin that writes the outlook for the selected drills, instead of running them."""
+
+    inventory: Inventory
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> bool:
+        """Write the outlook to the file that ``--outlook`` names."""
+        try:
+            obstacles = tuple(self._find_obstacles(session))
+        except BlackstartError as error:
+            obstacles = (Obstacle(key="error", text=mask(str(error))),)
+        notes = tuple(describe_file_matches(session.config, session.items))
+        outlook = Outlook(obstacles=obstacles, notes=notes)
+        Path(session.config.getoption("outlook")).write_text(outlook.model_dump_json(), "utf-8")
+        return True
+
+    def _find_obstacles(self, session: pytest.Session) -> Iterator[Obstacle]:
+        drills = {
+            item: marker.kwargs.get("fault", "")
+            for item in session.items
+            if (marker := item.get_closest_marker("drill")) and not item.get_closest_marker("skip")
+        }
+        if session.testsfailed:
+            yield Obstacle(key="error", text="a file of scenarios cannot be loaded")
+        elif not drills:
+            yield Obstacle(key="error", text="its arguments select no drill that can run here")
+        else:
+            with connect_site(session.config, self.inventory, None) as site:
+                for item, fault in drills.items():
+                    yield from _run_guards(item, fault, site)
+
+
+def _run_guards(item: pytest.Item, fault: str, site: Site) -> Iterator[Obstacle]:
+    if lacks_target(item):
+        text = f"consent: no target of {item.name.partition('[')[0]} has {fault} in `may_break:`"
+        yield Obstacle(key=f"{item.name} consent", text=text)
+        return
+    terms = terms_of(item, is_unattended=True)
+    terms = replace(
+        terms,
+        blockers=partial(open_blockers, site.inventory, terms.drills),
+        refuse_blockers=item.config.getoption("refuse_blockers"),
+    )
+    names = DATED_GUARDS | PERSISTENT_GUARDS
+    if (plan := _recorded_plan(site.inventory, terms)) is not None:
+        names |= {"witness"}
+    else:
+        plan = FaultPlan(fault, target_of(item), Reversibility.SELF_HEALING, (), ())
+        if not (fault and plan.target):  # the scenario's code chooses them
+            names -= {"consent", "blockers"}
+        elif kind_of(fault).takes_all_down:
+            plan = replace(plan, consent_required_from=tuple(site.inventory.nodes))
+    now = Request(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
+    then = replace(now, site=replace(site, clock=_ClockAt(item.config.getoption("outlook_at"))))
+    for guard in (guard for guard in GUARDS if guard.name in names):
+        is_dated = guard.name in DATED_GUARDS
+        (answer,) = run_guards(then if is_dated else now, [guard])
+        if answer.blocks_drill:
+            label = f"{guard.name}, as of that run" if is_dated else guard.name
+            yield Obstacle(key=f"{item.name} {guard.name}", text=mask(f"{label}: {answer.refusal}"))
+
+
+def _recorded_plan(inventory: Inventory, terms: Terms) -> FaultPlan | None:
+    """Return the plan of the scenario's latest drill, at the least strength of the next one."""
+    for journal, _ in journals_of_scenario(terms.drills, inventory.site, terms.scenario):
+        with suppress(JournalError, ValidationError, LookupError):
+            plan = PLAN.validate_python(read(journal).of(PLANNED)[0].data["plan"])
+            earlier, settings = plan.strength, settings_for(plan.fault, terms.settings)
+            values = {
+                name: limited_to(earlier.values.get(name, default), default)
+                for name, default in earlier.defaults.items()
+            }
+            values |= {name: settings[name] for name in earlier.values if name in settings}
+            expected = earlier.model_copy(update={"values": values})
+            return replace(plan, parameters={**plan.parameters, strength.KEY: expected})
+    return None
