@@ -173,7 +173,7 @@ def check_dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> 
 
 LOGIN_S = paced(25.0)
 NEEDS_ROOT = "drills and some facts (arrays, pools, dhcpd.conf) need root"
-SET_PASSWORD = "; sudo needs a password: run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
+SET_PASSWORD = "run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
 
 
 def hosts_to_test(inventory: Inventory) -> tuple[str, ...]:
@@ -210,13 +210,20 @@ def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
         return (misconfigured_result(thing, f"{access.user} {privilege.value}", fix),)
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
+        if privilege is Privilege.NEEDS_PASSWORD:
+            problem = f"sudo needs a password for {access.user}"
+            return (misconfigured_result(thing, problem, SET_PASSWORD),)
         fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
         return (
             misconfigured_result(thing, f"{access.user} may not read the kernel's journal", fix),
         )
     identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
     if not login.root:
-        why = SET_PASSWORD if privilege is Privilege.NEEDS_PASSWORD else ""
+        why = (
+            f"; sudo needs a password: {SET_PASSWORD}"
+            if privilege is Privilege.NEEDS_PASSWORD
+            else ""
+        )
         identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
     return (
         reachable_result(thing, f"as {identity}"),

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from blackstart.errors import DriverError
 from blackstart.hoststate.assessment import Assessment
+from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.outages import Reading
 from blackstart.hoststate.read import StateReader
@@ -114,8 +115,9 @@ class HostWait:
         host = self.reader.host
         left = f" ({format_time_left(self.step.until - self.now())})" if with_time_left else ""
         if isinstance(self.outcome, DriverError):
-            return f"{host} to come back{left}: {self.outcome}"
+            return f"a login to {host}{left}: {self.outcome}"
         if awaited := self.outcome.awaited:
             problem, _ = min(awaited, key=lambda pair: pair[1] is Status.FINAL)
-            return f"{host} to come back{left}: {problem.text}"
+            item = owner_of(problem) or problem.key.rstrip("/")
+            return f"{item} on {host}{left}: {problem.text}"
         return f"{host} to stay healthy for the hold time{left}"

@@ -69,3 +69,7 @@ class HostSurvey(Record):
     """The MAC addresses of the host's neighbours, by IPv4 address."""
     automounts: Observed[tuple[MountedFilesystem, ...]] = Observed(source="ssh", error="not asked")
     """What systemd's active automount units mount, without the options."""
+    podman_projects: Observed[dict[str, tuple[str, ...]]] = Observed(
+        source="ssh", error="not asked"
+    )
+    """The running Podman containers of each Compose project."""

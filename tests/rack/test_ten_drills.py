@@ -87,7 +87,7 @@ class Post:
         return done.exit_code, done.stdout + done.stderr
 
     def watched(self, words: str) -> None:
-        code, said = self.run(f"drill --inventory site.yaml --arm lab {words}")
+        code, said = self.run(f"drill --inventory site.yaml --arm lab --attended {words}")
         assert code == 0, said
 
     def schedule(self, name: str) -> None:

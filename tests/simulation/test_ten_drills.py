@@ -91,7 +91,7 @@ class Home:
 
     def watched(self) -> Result:
         self.world()
-        return self.run("drill", "--inventory=lab.yaml", "--arm=lab", *WORDS)
+        return self.run("drill", "--inventory=lab.yaml", "--arm=lab", "--attended", *WORDS)
 
     def by_timer(self, dies_after: str = "", **slow: float) -> Result:
         self.world(dies_after, **slow)

@@ -15,6 +15,7 @@ from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import (
     NO_RIGHT,
     NotUnderstood,
+    Section,
     ShellFile,
     only_if_path_exists,
     shell_section,
@@ -37,7 +38,6 @@ _FORMAT = shlex.quote(
     "|".join(f"{{{{{field}}}}}" for field in _FIELDS).replace(_REMOVED, f"{_REMOVED}{_DETACHED}")
 )
 _SH = ShellFile(__file__)
-_SCRIPT = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=_FORMAT)
 _AGAIN = {"none": (), "always": ("always",), "both": ("always", "unless-stopped")}
 
 
@@ -84,12 +84,25 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"podman": reader.fact("podman", read_podman)}
 
 
-PODMAN = Subject(
-    _parse_facts,
-    (
-        only_if_path_exists(
-            shell_section("podman", 15, _SCRIPT, source="podman inspect"),
-            *("/usr/bin/podman", "/usr/local/bin/podman"),
-        ),
-    ),
+def read_compose_projects(lines: Lines) -> dict[str, tuple[str, ...]]:
+    """Parse the output of ``COMPOSE_PROJECTS`` into the running containers of each project."""
+    projects: dict[str, tuple[str, ...]] = {}
+    for line in sorted(lines):
+        if line and not line.startswith(("owner ", "survives ")):
+            name, project, _ = line.replace("<no value>", "").split("|", 2)
+            if project:
+                projects[project] = (*projects.get(project, ()), name)
+    return projects
+
+
+def _section(name: str, template: str) -> Section:
+    script = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=template)
+    section = shell_section(name, 15, script, source="podman inspect")
+    return only_if_path_exists(section, "/usr/bin/podman", "/usr/local/bin/podman")
+
+
+COMPOSE_PROJECTS = _section(
+    "podman_projects",
+    shlex.quote('{{.Name}}|{{index .Config.Labels "com.docker.compose.project"}}'),
 )
+PODMAN = Subject(_parse_facts, (_section("podman", _FORMAT),))

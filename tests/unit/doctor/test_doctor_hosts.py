@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from blackstart.doctor import rounds
 from blackstart.drivers.libvirt import domains
 from blackstart.drivers.sections import shell_section
 from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.drivers.sudo import Privilege
 from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.reach import Reach, State
 from tests.unit.collect.local import LocalRunner, tool
@@ -91,6 +93,16 @@ def test_as_whom_a_host_lets_us_in(
     assert (found.state, found.said.startswith(said)) == (state, True)
     fix = "usermod -aG systemd-journal drill  # on pve1" if state is State.WRONG else ""
     assert found.fix == fix
+
+
+def test_missing_sudo_password_is_named_instead_of_the_unreadable_journal(tmp_path: Path) -> None:
+    tool(tmp_path, "id", "echo 1000")
+    tool(tmp_path, "journalctl", "exit 1")
+    known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
+    known = replace(known, privilege=lambda _: Privilege.NEEDS_PASSWORD)
+    result = only(rounds.check_host(known, "pve1"))
+    assert (result.state, result.said) == (State.WRONG, "sudo needs a password for drill")
+    assert "set `sudo_password:`" in result.fix
 
 
 def test_a_guest_in_a_container_has_no_kernels_journal(tmp_path: Path) -> None:

@@ -70,7 +70,9 @@ def test_http_error_after_a_fault_fails_only_if_it_persists_until_the_recovery_d
     )
     states = HostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
     states.read_baselines()
-    states.wait_until_back({"box": 300}, print)
+    awaited = []
+    states.wait_until_back({"box": 300}, awaited.append)
+    assert any(text.startswith("nginx.service on box (") for text in awaited) is (statuses != [200])
     (result,), _ = judge_host(inventory, "box", states.records["box"], TODAY)
     assert result.verdict is verdict
     assert (host.now >= 300) is (verdict is Verdict.FAIL)
