@@ -131,7 +131,7 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[Work, ...]:
         if array.work
     ]
     found += (_program_work(name, lines) for name in sorted(set(lines["programs"])))
-    found += (_package_work(f"{path} is locked", lines) for path in lines["packages"])
+    found += (_lock_work(path, lines) for path in lines["packages"])
     found += [
         Work(name="snapd", text=f"snapd is busy: {change[1]}", kind=WorkKind.LOCAL)
         for change in filter(None, map(_SNAP_CHANGE.match, lines["snaps"]))
@@ -159,6 +159,12 @@ def _storage_work(action: str, subject: str, *, is_resumable: bool = True) -> Wo
 
 def _is_btrfs_scrubbing(lines: Mapping[str, Lines]) -> bool:
     return any(re.match(r"\s*Status:\s+running", line) for line in lines["btrfs"])
+
+
+def _lock_work(path: str, lines: Mapping[str, Lines]) -> Work:
+    if path.endswith("/.rpm.lock"):
+        return Work(name="rpm", text=f"{path} is locked", kind=WorkKind.LOCAL)
+    return _package_work(f"{path} is locked", lines)
 
 
 def _package_work(text: str, lines: Mapping[str, Lines]) -> Work:

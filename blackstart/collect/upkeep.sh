@@ -2,12 +2,16 @@
 # shellcheck disable=SC2015 # any failed test skips the process
 
 #: packages
-# One process for all of them; dpkg and apt hold fcntl locks only while they work.
+# One process for all of them; dpkg, apt and rpm hold write locks only while they work. A query of
+# rpm may hold a read lock. One of its two directories may be a link to the other.
 stat -c '%i %n' /var/lib/dpkg/lock-frontend /var/lib/dpkg/lock \
-    /var/lib/apt/lists/lock /var/cache/apt/archives/lock 2>/dev/null |
+    /var/lib/apt/lists/lock /var/cache/apt/archives/lock \
+    /var/lib/rpm/.rpm.lock /usr/lib/sysimage/rpm/.rpm.lock 2>/dev/null |
 while read -r inode path; do
+    [ "$inode" != "${previous-}" ] || continue
+    previous=$inode
     while read -r line; do
-        case $line in *":$inode "*) echo "$path"; break ;; esac
+        case $line in *" WRITE "*":$inode "*) echo "$path"; break ;; esac
     done </proc/locks
 done
 [ -r /proc/locks ]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import re
 import shutil
 import socket
 import subprocess
@@ -27,6 +28,7 @@ from blackstart.collect.upkeep import (
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Section, SectionOutput, run, run_section
 from blackstart.errors import Unreachable
+from blackstart.model.circumstances import WorkKind
 from tests.sites.loading import Runner
 
 from .local import LocalRunner, ScriptedRunner, tool
@@ -439,3 +441,37 @@ class TestScripts:
         assert "arrays: the script timed out or ended before it reached this command" in str(
             collect_running_maintenance(runner, "a1").error
         )
+
+
+def work_with_rpm_lock(root, program, database="var/lib/rpm", mode="WRITE"):
+    """Run the scripts on a host on which a program has locked the RPM database."""
+    lock = root / database / ".rpm.lock"
+    for directory in (lock.parent, root / "proc/7"):
+        directory.mkdir(parents=True, exist_ok=True)
+    lock.touch()
+    (root / "proc/7/comm").write_text(f"{program}\n")
+    (root / "proc/7/cmdline").write_text(f"{program}\0")
+    held = f"1: POSIX  ADVISORY  {mode} 7 fd:00:{lock.stat().st_ino} 0 EOF\n"
+    (root / "proc/locks").write_text(held)
+    lines = dict(IDLE)
+    for section in WORK:
+        if section.name in ("programs", "packages"):
+            moved = replace(section, line=re.sub(r"/(proc|usr|var)/", rf"{root}/\1/", section.line))
+            lines[section.name] = run_section(LocalRunner(), "here", moved, timeout_s=60)
+    return [(work.name, work.kind) for work in parse_running_maintenance(lines)]
+
+
+@pytest.mark.parametrize("database", ["var/lib/rpm", "usr/lib/sysimage/rpm"])
+@pytest.mark.parametrize("program", ["dnf", "dnf-automatic", "packagekitd", "rpm"])
+def test_rpm_transaction_makes_a_host_busy(tmp_path, program, database):
+    assert ("rpm", WorkKind.LOCAL) in work_with_rpm_lock(tmp_path, program, database)
+
+
+def test_rpm_query_is_no_work(tmp_path):
+    assert work_with_rpm_lock(tmp_path, "rpm", mode="READ") == []
+
+
+def test_linked_rpm_database_is_reported_once(tmp_path):
+    (tmp_path / "var/lib").mkdir(parents=True)
+    (tmp_path / "var/lib/rpm").symlink_to("../../usr/lib/sysimage/rpm")
+    assert len(work_with_rpm_lock(tmp_path, "rpm", "usr/lib/sysimage/rpm")) == 1
