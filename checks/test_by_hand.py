@@ -35,6 +35,7 @@ from blackstart.helpers.findings import (
     EDITOR_COMMAND,
     edit_lines_command,
     join_fixes,
+    quote_units,
     save_iptables_rules_fix,
     with_shell_comment,
 )
@@ -328,7 +329,7 @@ def _server_unit_fix(server: ManualProcess) -> str:
     )
     return with_shell_comment(
         f"ps {pid} && test ! -e {file} && {draft} >{file} && {EDITOR_COMMAND} {file} && "
-        f"systemctl enable {unit}",
+        f"systemctl enable {quote_units(unit)}",
         "only if nothing else starts it at boot; review the drafted unit",
     )
 
@@ -483,7 +484,7 @@ def test_units_of_users_start_at_boot(host: str, host_boot_facts: BootFactsByHos
     commands += [
         f"add [Install] WantedBy=default.target to {it.name.removesuffix('.service')}.container"
         if it.quadlet
-        else f"as user {it.user}: systemctl --user enable {it.name}"
+        else f"as user {it.user}: systemctl --user enable {quote_units(it.name)}"
         for it in wrong
         if not it.starts
     ]

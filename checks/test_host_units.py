@@ -54,6 +54,7 @@ from blackstart.helpers.findings import (
     join_fixes,
     needs_root_cause,
     omit_accepted_unless_all,
+    quote_units,
     with_shell_comment,
 )
 
@@ -136,9 +137,8 @@ def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
     )
     flushes = name in FIREWALL_UNITS and has_docker and not over
     docker = "; that can delete Docker's rules, so also: systemctl restart docker" * flushes
-    name = shlex.quote(name)
-    note = f"fix the cause, then: systemctl {verb} {name}{docker}"
-    return with_shell_comment(f"journalctl -b -u {name}", note)
+    note = f"fix the cause, then: systemctl {verb} {quote_units(name)}{docker}"
+    return with_shell_comment(f"journalctl -b -u {shlex.quote(name)}", note)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -234,7 +234,7 @@ def _enable_unit_fixes(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
     gone = [unit.name for unit in wrong if unit.load == "not-found"]
     if gone:
         yield with_shell_comment(
-            f"systemctl status {shlex.join(gone)}",
+            f"systemctl status {quote_units(*gone)}",
             "restore the unit file, or stop the service if it is not needed",
         )
     enabled, wanted = [], [unit.name for unit in late]
@@ -251,9 +251,9 @@ def _enable_unit_fixes(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
         elif QUADLETS not in unit.source:
             enabled.append(unit.name)
     if enabled:
-        yield f"systemctl enable {shlex.join(enabled)}"
+        yield f"systemctl enable {quote_units(*enabled)}"
     if wanted:
-        yield f"systemctl add-wants multi-user.target {shlex.join(wanted)}"
+        yield f"systemctl add-wants {quote_units('multi-user.target', *wanted)}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -382,7 +382,7 @@ def test_no_needed_unit_is_masked(
         not wrong,
         f"essential services are masked and will not start at boot: {_format_name_list(wrong)}",
         evidence=facts.unit_file_states.source,
-        fix=f"systemctl unmask {' '.join(wrong)}",
+        fix=f"systemctl unmask {quote_units(*wrong)}",
         items=wrong,
     )
 
@@ -417,7 +417,7 @@ def _condition_fix(unit: str, file: str, setting: str) -> str:
     note = f"{'remove' if '=!' in setting else 'restore'} the file of {setting}"
     if file.startswith(CUSTOM_UNIT_DIRECTORIES):
         return edit_file_command(file, f"{note}, or correct that line", then=DAEMON_RELOAD_COMMAND)
-    return with_shell_comment(f"systemctl cat {shlex.quote(unit)}", note)
+    return with_shell_comment(f"systemctl cat {quote_units(unit)}", note)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -589,6 +589,6 @@ def test_no_stopped_service_takes_a_port(host: str, host_boot_facts: BootFactsBy
             for name, port, other in wrong
         ),
         evidence=(facts.unit_file_states.source, facts.units.source, facts.wildcard_ports.source),
-        fix=f"systemctl disable {' '.join(name for name, _, _ in wrong)}",
+        fix=f"systemctl disable {quote_units(*(name for name, _, _ in wrong))}",
         items=(name for name, _, _ in wrong),
     )

@@ -25,6 +25,7 @@ from blackstart.helpers.findings import (
     edit_file_command,
     join_fixes,
     needs_root_cause,
+    quote_units,
     with_shell_comment,
 )
 
@@ -80,7 +81,7 @@ def _unmet_need_fix(need: MissingServiceDependency, *, is_running: bool) -> str:
         command, note = SHOW_UNIT, "create the {kind} {name} again with the id that owns its files"
     elif need.kind == "program" and not need.name.startswith("/"):
         command, note = SHOW_UNIT, "install {name}, or correct its name"
-    unit = quote(need.unit)
+    unit = quote_units(need.unit)
     process = f"$(systemctl show --value -p MainPID {unit})"
     ids = {it: f'"$(ps -o {it}:1= -p {process})"' for it in ("uid", "gid")}
     return with_shell_comment(
@@ -157,12 +158,12 @@ def _rejected_unit_fix(item: RejectedUnit, facts: HostBootFacts) -> str:
     if item.reason == "target":
         return f"systemctl set-default {item.unit}"
     if item.reason == "masked":
-        return f"systemctl unmask {quote(item.culprit)}"
+        return f"systemctl unmask {quote_units(item.culprit)}"
     if item.reason == "missing":
         note = f"restore {item.culprit}, or remove the dependency on it"
-        return with_shell_comment(f"systemctl cat {quote(item.unit)}", note)
-    with_boot = "default.target " if item.reason == "cycle" else ""
-    test = f"systemd-analyze verify --man=no {with_boot}{quote(item.unit)}"
+        return with_shell_comment(f"systemctl cat {quote_units(item.unit)}", note)
+    with_boot = ["default.target"] if item.reason == "cycle" else []
+    test = f"systemd-analyze verify --man=no {quote_units(*with_boot, item.unit)}"
     files = [
         it
         for it in config_files_changed_since_start(facts, item.culprit)

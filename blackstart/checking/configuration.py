@@ -7,6 +7,9 @@ from shlex import quote
 
 from blackstart.checking.fixes import edit_file_command, join_fixes, with_shell_comment
 from blackstart.checking.packages import package_install_command
+from blackstart.linux.systemd import (
+    quote_units,
+)
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.located import FileLocation
 
@@ -62,5 +65,5 @@ def config_error_fix(unit: str, message: str, facts: HostBootFacts) -> str:
     named = [path] if path and message.startswith(f"{path}: ") else []
     if files := named or config_files_changed_since_start(facts, unit):
         return join_fixes(edit_file_command(it, note, then=test) for it in files)
-    shown = f"ls -la {quote(path)}" if path else test or f"systemctl cat {quote(unit)}"
+    shown = f"ls -la {quote(path)}" if path else test or f"systemctl cat {quote_units(unit)}"
     return with_shell_comment(shown, "correct the error before the service stops")

@@ -19,6 +19,7 @@ from blackstart.hoststate.agent.walk import SCRATCH
 from blackstart.hoststate.kubernetes.model import Kubernetes, Pod, PodContainer, is_platform
 from blackstart.hoststate.kubernetes.views import clusters_in, with_guests
 from blackstart.hoststate.model import HostState
+from blackstart.linux import databases
 from blackstart.model.cause import needs_root_cause
 
 LISTED_AFTER_S = 120
@@ -142,8 +143,6 @@ def find_bare_pods(node: KubernetesNode) -> Iterator[Risk]:
 
 def find_data_outside_volumes(node: KubernetesNode, *, of_databases: bool) -> Iterator[Risk]:
     """Yield the directories outside any volume in which a container writes files."""
-    databases = value_of(node.state.databases).values()
-    engines = {server.owner for server in databases if not server.cache}
     for workload, key, container in node.containers():
         owner, mounted = f"container {key}", [*container.volumes, *container.disposable]
         unsaved = [
@@ -152,7 +151,7 @@ def find_data_outside_volumes(node: KubernetesNode, *, of_databases: bool) -> It
             if not any(is_below(path, top) or is_below(path, generalise(top)) for top in mounted)
             if not (_NO_DATA.match(path) or SCRATCH.search(path))
         ]
-        is_database = owner in engines and any(is_open for _, is_open in unsaved)
+        is_database = _runs_database(node.state, owner) and any(is_open for _, is_open in unsaved)
         if unsaved and is_database == of_databases and not is_platform(workload):
             directory = posixpath.dirname(min((path for path, _ in unsaved), key=len))
             yield Risk(
@@ -161,6 +160,16 @@ def find_data_outside_volumes(node: KubernetesNode, *, of_databases: bool) -> It
                 f"{directory}, which is on no volume, so a reboot discards that",
                 f"copy the data out of the pod first, and then mount a volume at {directory}",
             )
+
+
+def _runs_database(state: HostState, owner: str) -> bool:
+    """Return whether an owner runs a database server that is not known to be a cache."""
+    if queried := [
+        server for server in value_of(state.databases).values() if server.owner == owner
+    ]:
+        return not all(server.cache for server in queried)
+    service = value_of(state.behaviour).services.get(owner)
+    return service is not None and any(map(databases.is_database, service.processes))
 
 
 def _written_files(state: HostState, owner: str) -> Iterator[tuple[str, bool]]:

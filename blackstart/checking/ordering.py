@@ -7,10 +7,12 @@ unit by hand does not trigger the cycle, so it can go unnoticed until the next b
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from shlex import join
 
 from blackstart.checking import expect, value_of
 from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND, with_shell_comment
+from blackstart.linux.systemd import (
+    quote_units,
+)
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_units import CUSTOM_UNIT_DIRECTORIES, Unit, mount_unit
@@ -49,7 +51,7 @@ def expect_no_ordering_cycle(facts: HostBootFacts, *suffixes: str) -> None:
         f"{' after '.join(cycle + cycle[:1])}",
         evidence=(facts.units.source, *places),
         fix=with_shell_comment(
-            f"systemctl cat {join(cycle)}",
+            f"systemctl cat {quote_units(*cycle)}",
             "remove one of these ordering dependencies from "
             f"{', '.join(it.where for name, it in lines.items() if name in cycle) or 'its file'}"
             + " (a mount that has to wait for a service needs the option nofail)"

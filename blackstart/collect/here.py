@@ -8,6 +8,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 
 from blackstart.collect.host.mounts import read_mounted
+from blackstart.linux.resolvers import upstream_servers
 from blackstart.model.circumstances import Here, LocalMount, Route
 from blackstart.model.facts import Observed
 
@@ -15,7 +16,6 @@ SOURCE = "/proc/net, /proc/self/mounts, /etc/resolv.conf of this machine"
 ROOT = Path("/")
 _UP, _GATEWAY, _REJECT = 0x1, 0x2, 0x200  # route(8), linux/route.h
 _LEAF = re.compile(r"^\s*\|-- (\S+)$")
-_STUB = "127.0.0.53"
 _ADDRESS = re.compile(r"(?:^|,)addr=([^,]+)")
 _SERVER = re.compile(r"^(?://([^/]+)/|([^/:]+|\[[^]]+\]):/)")
 
@@ -35,7 +35,7 @@ def describe_local_machine(root: Path = ROOT) -> Observed[Here]:
                     *_read_ipv4_routes(root / "proc/net/route"),
                     *_read_ipv6_routes(root / "proc/net/ipv6_route"),
                 ),
-                resolvers=tuple(_read_resolvers(root)),
+                resolvers=_read_resolvers(root),
                 mounts=tuple(_read_mounts(root / "proc/self/mounts")),
             ),
         )
@@ -109,19 +109,12 @@ def _parse_hex_ipv4(text: str) -> IPv4Address:
     return IPv4Address(bytes.fromhex(text)[::-1])
 
 
-def _read_resolvers(root: Path) -> Iterator[str]:
-    """Yield the name servers; for systemd-resolved's stub, yield its upstream servers."""
-    servers = list(_parse_nameservers(root / "etc/resolv.conf"))
-    if servers == [_STUB]:
-        servers = list(_parse_nameservers(root / "run/systemd/resolve/resolv.conf"))
-    yield from servers
+def _read_resolvers(root: Path) -> tuple[str, ...]:
+    def read(path: str) -> list[str]:
+        file = root / path.lstrip("/")
+        return file.read_text().splitlines() if file.exists() else []
 
-
-def _parse_nameservers(path: Path) -> Iterator[str]:
-    for line in path.read_text().splitlines() if path.exists() else []:
-        words = line.split()
-        if words[:1] == ["nameserver"] and len(words) > 1:
-            yield words[1]
+    return upstream_servers(read)
 
 
 def _read_mounts(path: Path) -> Iterator[LocalMount]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.model.client_mounts import PROTOCOL_OF_TYPE
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.host_storage import MountedFilesystem
 from blackstart.model.host_survey import HostSurvey
 from blackstart.model.mounting import (

@@ -20,7 +20,7 @@ from blackstart.discover.maas_services import NO_SERVICES, MaasServices
 from blackstart.discover.mounts import describe_missing_mounts, network_mounts, server_and_export
 from blackstart.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.faults.service import MAAS_UNITS
-from blackstart.model.client_mounts import PROTOCOL_OF_TYPE
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.families import bracket_ipv6, canonical_address, family
 from blackstart.model.host_docker import DockerContainer
 from blackstart.model.observed import Observed

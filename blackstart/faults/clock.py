@@ -16,6 +16,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
 from blackstart.faults.base import FaultPlan, Proof
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
+from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.changes import StopUnit
 from blackstart.model.fault_parameters import Value, number
 from blackstart.model.steps import Answers, Change, Undo
@@ -106,7 +107,7 @@ class ShiftClock(Change):
 
     def possible(self) -> str:
         """Return a test that the host is not a container and its clock is not shifted yet."""
-        return f"! [ -e {CLOCK_FILE} ] && ! systemd-detect-virt --quiet --container"
+        return f"! [ -e {CLOCK_FILE} ] && ! {SHARES_KERNEL}"
 
     def command(self) -> str:
         """Return the command that saves the true boot time and then shifts the clock."""

@@ -29,6 +29,10 @@ from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.faults.redeploying import plan_redeployment, run_on_guest
 from blackstart.faults.service import BITE_S, DOCKER_UNITS
 from blackstart.faults.units import first_active_unit, read_invocation_id
+from blackstart.linux.systemd import (
+    parse_blocks,
+    quote_units,
+)
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subjects_on
@@ -178,9 +182,8 @@ def find_deployers(jobs: str, project: Redeploy) -> list[str]:
     Also raises it if restarting such a service would upgrade the project or delete its volumes.
     """
     units, by_cron = [], False
-    for block in jobs.split("\n\n"):
-        lines = [line.partition("=")[::2] for line in block.splitlines()]
-        unit = dict(lines)
+    for unit in parse_blocks(jobs.splitlines()):
+        lines = [(key, line) for key, value in unit.items() for line in value.splitlines()]
         directory = unit.get("WorkingDirectory", "").lstrip("!-").rstrip("/")
         commands = " ".join(value for key, value in lines if key == "ExecStart")
         if unit.get("UnitFileState") == "enabled" and _deploys(f"{directory} {commands}", project):
@@ -203,7 +206,7 @@ def _require_safe_restart(unit: str, settings: list[tuple[str, str]], project: R
                 raise Rejected(
                     f"{project.guest}: this drill restarts {unit}, which deploys "
                     f"{project.directory} and {effect} in {key}=; remove that step: "
-                    f"systemctl edit --full {shlex.quote(unit)}"
+                    f"systemctl edit --full {quote_units(unit)}"
                 )
 
 

@@ -15,12 +15,13 @@ from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreacha
 from blackstart.faults.base import FaultPlan, Proof
 from blackstart.faults.boot_state import COMMAND_TIMEOUT_S
 from blackstart.faults.reboot import Reboot
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SHARES_KERNEL
 
 NAME = "hard-reset"
 TRIGGER = "/proc/sysrq-trigger"
 """Root may write here whatever ``kernel.sysrq`` is set to: that limits only the keyboard."""
 FIND_OBSTACLE = (
-    "if systemd-detect-virt --container --quiet; then echo container; "
+    f'{SET_CONTAINER_TYPE}if [ -n "$container_type" ] || {SHARES_KERNEL}; then echo container; '
     f"elif [ ! -e {TRIGGER} ]; then echo unsupported; "
     f"elif [ ! -w {TRIGGER} ]; then echo forbidden; else echo none; fi"
 )

@@ -40,6 +40,10 @@ from blackstart.forecast.past_boots import (
     Span,
     Unusual,
 )
+from blackstart.linux.systemd import (
+    parse_blocks,
+)
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.guest_ids import guest_id_and_tool
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, unknown_fact
@@ -96,7 +100,7 @@ _BOOTS = _SH(
     ENOUGH_S=paced_seconds(12),
 )
 SECTIONS = (
-    shell_section("boots", 30, HIDDEN + _BOOTS),
+    shell_section("boots", 30, HIDDEN + SET_CONTAINER_TYPE + _BOOTS),
     shell_section(
         "restarts",
         8,
@@ -160,7 +164,7 @@ def read_past_boots(answers: Mapping[str, SectionOutput], names: Mapping[str, st
     Raises ``ValueError`` or ``LookupError``.
     """
     head, parts = _split_output(answers["boots"].lines)
-    # /run/systemd/container may be absent, but the journal shows what systemd has detected.
+    # A container may have no marker file, but the journal shows what systemd has detected.
     marks = {"container=yes", f"MESSAGE_ID={FINISHED_IN_CONTAINER}"}
     container = not marks.isdisjoint(answers["boots"].lines)
     index = _entries_by_boot(parts.pop("index"))
@@ -418,8 +422,7 @@ class _BootLog:
             self.entries.append(
                 _Entry(finished_s, offset_s, FINISHED, "", "", early_s, finished_s - first_s)
             )
-        for block in "\n".join(shown).split("\n\n"):
-            unit = dict(line.partition("=")[::2] for line in block.splitlines())
+        for unit in parse_blocks(shown):
             for message, key in ((STARTING, "InactiveExit"), (STARTED, "ActiveEnter")):
                 if "Id" in unit and (at_s := _field_seconds(unit, f"{key}TimestampMonotonic")):
                     self.entries.append(_Entry(at_s, offset_s, message, unit["Id"]))

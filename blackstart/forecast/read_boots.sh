@@ -6,7 +6,7 @@
 for file in /run/log/journal/*/ /run/log/journal/*/system.journal /var/log/journal/*/system.journal
 do ! closed "$file" || exit 0; done
 for file in /var/log/journal/*/system.journal; do [ ! -e "$file" ] || echo persistent=yes; done
-[ ! -e /run/systemd/container ] || echo container=yes
+[ -z "${container_type?}" ] || echo container=yes
 set -f
 fields=MESSAGE_ID,UNIT,SHUTDOWN,KERNEL_USEC,INITRD_USEC,USERSPACE_USEC,_SOURCE_REALTIME_TIMESTAMP
 kept='^(__(REALTIME|MONOTONIC)_TIMESTAMP|_SOURCE_REALTIME_TIMESTAMP|MESSAGE_ID|UNIT|SHUTDOWN'

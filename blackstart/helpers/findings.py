@@ -17,6 +17,7 @@ from blackstart.checking.packages import (
     rebuild_initrd_command,
     save_iptables_rules_fix,
 )
+from blackstart.linux.systemd import quote_units
 from blackstart.model.cause import (
     first_cause_if_all_known,
     needs_root_cause,
@@ -46,6 +47,7 @@ __all__ = [
     "offline_node_cause",
     "omit_accepted_unless_all",
     "package_install_command",
+    "quote_units",
     "rebuild_initrd_command",
     "save_iptables_rules_fix",
     "storage_not_active_cause",

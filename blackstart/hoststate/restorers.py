@@ -9,12 +9,12 @@ import re
 from collections.abc import Iterator
 
 from blackstart.hoststate.agent.behaviour_processes import INTERPRETER, UNMANAGED
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS
 from blackstart.hoststate.behaviour.model import Service
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import Firewall, HostState, Listener, Unit, Units
 from blackstart.hoststate.subjects.ports import EVERY_ADDRESS, is_forwarded, lasting_listeners
 from blackstart.hoststate.subjects.units import SESSIONS
+from blackstart.linux.mounts import is_remote
 
 _REPORTS_READINESS = ("notify", "notify-reload", "forking")
 _TOGETHER_INODES = 32
@@ -43,7 +43,7 @@ def _needs_an_action(problem: Problem, before: HostState, after: HostState) -> b
         mount = (before.mounts.value or {}).get(problem.subject)
         if mount is None or problem.subject.startswith(_REMOVABLE):
             return False
-        return not (NETWORK_FILE_SYSTEMS.fullmatch(mount.type) or re.match("fuse|zfs", mount.type))
+        return not (is_remote(mount.type) or re.match("fuse|zfs", mount.type))
     return problem.part == "units" and problem.subject.endswith(".mount")
 
 

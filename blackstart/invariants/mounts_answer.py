@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from blackstart.invariants.base import DrillEvidence
 from blackstart.invariants.findings import Findings, ForEachDeclared
 from blackstart.invariants.recovering import check_recovery_budget, describe_slowest_recovery
+from blackstart.linux.mounts import SMB_TYPES
 from blackstart.model.facts import Mount
 from blackstart.model.families import canonical_address
 from blackstart.model.inventory import Inventory, NfsMount
@@ -63,7 +64,7 @@ def _mount_problems(
         if mount.protocol == "smb":  # //SERVER/SHARE, in which case does not matter
             server, _, share = item.source.lower().removeprefix("//").partition("/")
             names = frozenset(map(str.lower, names))
-            right_type = item.fstype in ("cifs", "smb3")
+            right_type = item.fstype in SMB_TYPES
             right_export = f"/{share.rstrip('/')}" == mount.export.lower()
         else:
             server, _, export = item.source.rpartition(":")

@@ -44,7 +44,7 @@ ENGINES = (
     Engine("Elasticsearch", "", "elasticsearch|opensearch"),
     Engine("etcd", "etcd", "etcd"),
     Engine("Firebird", "firebird", "firebird"),
-    Engine("InfluxDB", "influxd|influxdb3", r"influx\w*"),
+    Engine("InfluxDB", "influxd|influxdb3?", r"influx\w*"),
     Engine("Kafka", "", "kafka"),
     Engine("KeyDB", "keydb-server", "keydb"),
     Engine("Loki", "loki", "loki"),
@@ -88,8 +88,9 @@ _SIGNATURES = (
 
 
 def is_database(program: str) -> bool:
-    """Return whether a process with this name is a database server."""
-    return any(re.fullmatch(engine.programs, program) for engine in ENGINES if engine.programs)
+    """Return whether a process or program with this name is a database server."""
+    patterns = filter(None, (engine.programs for engine in ENGINES))
+    return re.fullmatch("|".join(patterns), program[:15]) is not None
 
 
 def queryable_engine(program: str) -> str:

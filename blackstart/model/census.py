@@ -13,8 +13,8 @@ from ipaddress import ip_address
 from itertools import chain, count
 from typing import Any
 
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.cause import Cause
-from blackstart.model.client_mounts import PROTOCOL_OF_TYPE
 from blackstart.model.closed import node_names_and_address
 from blackstart.model.families import canonical_address
 from blackstart.model.guest_ids import guest_id_and_tool, hypervisor_of

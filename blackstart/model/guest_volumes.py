@@ -10,7 +10,7 @@ from ast import literal_eval
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
-from blackstart.model.host_storage import unescape
+from blackstart.linux.mounts import unescape
 from blackstart.model.observed import Record
 
 _DRIVE = re.compile(r"(ide|sata|scsi|virtio|efidisk|tpmstate|rootfs|mp)[0-9]*")

@@ -2,16 +2,8 @@
 
 from __future__ import annotations
 
-import re
-
+from blackstart.linux.mounts import unescape as unescape  # noqa: PLC0414
 from blackstart.model.observed import Record, stored_keys
-
-_OCTAL = re.compile(r"\\([0-7]{3})")
-
-
-def unescape(text: str) -> str:
-    r"""Decode the octal escapes of mount tables: ``\040`` is a space (getmntent(3))."""
-    return _OCTAL.sub(lambda match: chr(int(match[1], 8)), text)
 
 
 class MountedFilesystem(Record):

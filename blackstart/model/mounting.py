@@ -11,18 +11,11 @@ from ipaddress import ip_address
 from math import inf
 from pathlib import PurePosixPath
 
+from blackstart.linux.mounts import NETWORK_TYPES, NFS_TYPES, SMB_TYPES, option_values
 from blackstart.model.facts import Mount
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_storage import BlockDevice, MountedFilesystem
 
-NETWORK = frozenset(
-    {
-        *{"nfs", "nfs4", "cifs", "smb3", "smbfs", "ceph", "fuse.ceph", "glusterfs"},
-        *{"fuse.glusterfs", "fuse.sshfs", "sshfs", "davfs", "fuse.davfs2", "lustre", "beegfs"},
-        *{"afs", "pvfs2", "rclone", "fuse.rclone", "s3fs", "fuse.s3fs", "fuse.juicefs"},
-        *{"gcsfuse", "fuse.gcsfuse", "blobfuse2", "fuse.blobfuse2", "fuse.goofys"},
-    }
-)
 _KNOWN_TO_SYSTEMD = frozenset(
     {"nfs", "nfs4", "cifs", "smbfs", "sshfs", "glusterfs", "lustre", "afs", "pvfs2"}
 )
@@ -42,7 +35,6 @@ STRICT_TYPES = (
     *("proc", "devpts", "hugetlbfs"),
 )
 """Types whose driver refuses to mount with an unknown option."""
-NFS = ("nfs", "nfs4")
 _COMMON_OPTIONS = (
     *("defaults", "nofail", "noauto", "noatime", "nodiratime", "relatime", "noexec", "_netdev"),
 )
@@ -100,7 +92,7 @@ _SAME = {
 
 def is_network_fstype(fstype: str) -> bool:
     """Return whether a file system type is a network file system."""
-    return fstype in NETWORK
+    return fstype in NETWORK_TYPES
 
 
 def is_network_type_known_to_systemd(line: FstabLine) -> bool:
@@ -127,7 +119,8 @@ def effective_fstype(line: FstabLine) -> str:
 
 def misspelled_mount_options(line: FstabLine) -> dict[str, str]:
     """Map options that are one typing error away from a common one to that option."""
-    if line.fstype not in (*STRICT_TYPES, *NFS) or {"sloppy", "bind", "rbind"} & {*line.options}:
+    accepts_any = {"sloppy", "bind", "rbind"} & {*line.options}
+    if line.fstype not in (*STRICT_TYPES, *NFS_TYPES) or accepts_any:
         return {}
     return {
         option: meant
@@ -201,7 +194,7 @@ def is_optional(line: FstabLine) -> bool:
 
 
 def _is_nfs_background_mount(line: FstabLine) -> bool:
-    return line.fstype in NFS and "bg" in line.options
+    return line.fstype in NFS_TYPES and "bg" in line.options
 
 
 def network_mount_options_fix(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
@@ -212,7 +205,7 @@ def network_mount_options_fix(lines: Iterable[FstabLine], facts: HostBootFacts) 
     """
     wanted, besides = "x-systemd.automount", ""
     if facts.container_type.value:
-        if any(line.fstype not in NFS for line in lines):
+        if any(line.fstype not in NFS_TYPES for line in lines):
             return (
                 "mount the share on this container's node and bind-mount it into the container; on "
                 "Proxmox VE, with a free number N: pct set VMID -mpN DIR,mp=DIR"
@@ -251,8 +244,8 @@ def mount_retry_duration_s(line: FstabLine) -> float:
     """
     if is_automount(line):
         return inf
-    given = dict(option.partition("=")[::2] for option in line.options)
-    nfs, background = line.fstype in NFS, "bg" in given and "fg" not in given
+    given = option_values(line.options)
+    nfs, background = line.fstype in NFS_TYPES, "bg" in given and "fg" not in given
     retries = given.get("retry", "10000" if background else "2") if nfs else "0"
     bound = given.get("x-systemd.mount-timeout", "infinity" if nfs and background else "90")
     minutes = float(retries) if retries.isdigit() else 2.0
@@ -269,9 +262,9 @@ def _parse_time_span(text: str) -> float:
 
 def mount_servers(line: FstabLine) -> tuple[str, ...]:
     """Return the addresses or names of a network mount's servers; empty if they are unknown."""
-    given = dict(option.partition("=")[::2] for option in line.options)
+    given = option_values(line.options)
     # With this option, mount.cifs(8) does not resolve the name.
-    if line.fstype in ("cifs", "smb3") and (address := given.get("ip") or given.get("addr")):
+    if line.fstype in SMB_TYPES and (address := given.get("ip") or given.get("addr")):
         return (address,)
     if line.fstype in ("ceph", "fuse.ceph") and (monitors := given.get("mon_addr")):
         return _parse_servers(f"{monitors}:/", line.fstype)

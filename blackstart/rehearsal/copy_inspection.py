@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
+from blackstart.linux.mounts import option_values, parse_mountinfo
 from blackstart.model.facts import ABSENT
 from blackstart.model.families import parse_proc_net_address
 from blackstart.model.observed import Observed, unknown_fact
@@ -61,8 +62,8 @@ ALONE_S = paced(60.0)
 """How long to wait for a booted copy whose guest needs another guest that was not restored."""
 _OPEN = re.compile(r"\s*\d+: ([0-9A-F]{8,32}):([0-9A-F]{4}) [0-9A-F]+:[0-9A-F]{4} (0A|07) ")
 """Matches a /proc/net line of a listening TCP or unconnected UDP socket (proc_net(5))."""
-_ROOT = re.compile(r"\d+ \d+ \d+:\d+ \S+ / (\S+) .*- (\S+) \S+ (\S+)")
-"""Matches the root in /proc/self/mountinfo: mount options, type and superblock options."""
+_ROOT = re.compile(r"\d+ \d+ \d+:\d+ \S+ / .* - \S+ \S+ \S+")
+"""Matches the root's line in /proc/self/mountinfo."""
 _ROOT_DECLARED = re.compile(r"\s*[^#\s]\S*\s+/\s+\S+\s+(\S+)")
 """Matches the root in fstab(5), and captures the options that it should have."""
 _WRITTEN = frozenset({"btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"})
@@ -168,13 +169,13 @@ def parse_isolation(text: str, copies: Iterable[int]) -> Isolation:
 
 def _is_root_unexpectedly_read_only(lines: list[str]) -> bool:
     """Return whether the root is read-only although fstab declares it as writable."""
-    roots = [match for match in map(_ROOT.fullmatch, lines) if match is not None]
+    roots = parse_mountinfo(filter(_ROOT.fullmatch, lines))
     declared = [match for match in map(_ROOT_DECLARED.match, lines) if match is not None]
     if not roots or not declared or "ro" in declared[-1][1].split(","):
         return False
-    here, kind, own = roots[-1].groups()
-    written = kind in _WRITTEN or "upperdir=" in own
-    return written and "ro" in (*here.split(","), *own.split(","))
+    root = roots[-1]
+    written = root.type in _WRITTEN or "upperdir" in option_values(root.options)
+    return written and not root.writable
 
 
 @dataclass

@@ -18,12 +18,13 @@ from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import StateReader
 from blackstart.hoststate.recovery import Done, Policy, Read, Sample, Status, next_step
 from blackstart.hoststate.waiting import LOGIN
+from blackstart.linux import resolvers
 from blackstart.rehearsal.backup_losses import BackupJudge
 from blackstart.rehearsal.copy_facts import CopyComparison
 from blackstart.rehearsal.copy_options import DISKS
 from blackstart.rehearsal.copy_shell import InsideCopy
 
-_NEIGHBOURS = "cat /proc/net/arp /etc/resolv.conf /run/systemd/resolve/resolv.conf"
+_NEIGHBOURS = " ".join(["cat /proc/net/arp", *resolvers.FILES])
 
 
 def assess_copy(
@@ -43,7 +44,8 @@ def unanswered_neighbours(text: str, original: HostState) -> list[str]:
     ``text`` has the copy's ARP table, in which flags of zero mean no reply, and its resolv.conf.
     """
     routes = original.routes.value or {}
-    usual = re.findall(r"(?:via|nameserver)\s+(\S+)", "\n".join([text, *routes]))
+    routers = re.findall(r"via\s+(\S+)", "\n".join(routes))
+    usual = {*routers, *resolvers.parse_servers(text.splitlines())}
     silent = re.findall(r"(?m)^([\d.]+)\s+0x\w+\s+0x0\s.*\s(\S+)$", text)
     return [address for address, nic in silent if address not in usual and nic in routes.values()]
 

@@ -6,18 +6,21 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile, program_section, shell_section
 from blackstart.errors import Unproven
+from blackstart.linux import resolvers
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.twin.segments import Segment, segments_of
 
 SECTOR = 512
 _SH = ShellFile(__file__)
 SECTIONS = (
-    shell_section("machine", 60, _SH("machine")),
+    shell_section("machine", 60, SET_CONTAINER_TYPE + resolvers.SCRIPT + _SH("machine")),
     shell_section("devices", 60, _SH("devices")),
     shell_section("efi", 30, _SH("efi")),
     program_section("mounted", 30, "lsblk", "-J", "-o", "KNAME,NAME,MOUNTPOINT"),
@@ -166,7 +169,7 @@ def _parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
         efi=_efi(answers["efi"].output()),
         dmi={key: value for key in dmi if (value := _first(machine, key))},
         distributions=tuple(re.findall(r"\w+", " ".join(machine.get("os", [])))),
-        name_servers=tuple(dict.fromkeys(machine.get("nameserver", []))),
+        name_servers=_name_servers(answers["machine"].output()),
         unlocks_itself="unlocks" in machine,
         block_devices=frozenset(machine.get("device", [])),
         configured_disks=tuple(dict.fromkeys(machine.get("configured", []))),
@@ -174,6 +177,17 @@ def _parse(answers: Mapping[str, sections.SectionOutput]) -> Host:
         kernel_parameters=tuple(_first(machine, "cmdline").split()),
         selects_nics_by_driver="by_driver" in machine,
     )
+
+
+def _name_servers(lines: Sequence[str]) -> tuple[str, ...]:
+    """Return every server that the host may query; NSS reaches systemd-resolved without a stub."""
+    read = partial(resolvers.file_in_output, lines)
+    try:
+        named = [*read(resolvers.BEHIND_RESOLVED), *read(resolvers.RESOLV_CONF)]
+        servers = resolvers.parse_servers(named) + resolvers.upstream_servers(read)
+    except OSError as error:
+        raise Unproven(f"could not read the host's name servers: {error}") from None
+    return tuple(dict.fromkeys(servers))
 
 
 def _paragraphs(lines: Sequence[str]) -> list[str]:

@@ -10,10 +10,7 @@ for key in sys_vendor product_name product_serial product_uuid chassis_asset_tag
     [ ! -r /sys/class/dmi/id/$key ] || printf '%s %s\n' $key "$(cat /sys/class/dmi/id/$key)"
 done
 sed -n 's/^ID\(_LIKE\)\{0,1\}=/os /p' /etc/os-release
-for file in /run/systemd/container /run/.containerenv /.dockerenv /dev/.lxc-boot-id; do
-    [ ! -e $file ] || echo 'container yes'
-done
-cat /run/systemd/resolve/resolv.conf /etc/resolv.conf 2>/dev/null | grep '^nameserver '
+[ -z "${container_type?}" ] || echo 'container yes'
 for path in /dev/disk/*/* /dev/mapper/* /dev/md* /dev/[sv]d* /dev/nvme* /dev/*/*; do
     [ ! -b "$path" ] || printf 'device %s\n' "$path"
 done

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
 from blackstart.collect.host.mounts import READ_S
@@ -10,6 +9,9 @@ from blackstart.collect.host.state import collect_mounts
 from blackstart.collect.host.subject import Lines
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import LOGIN_S, ShellFile, shell_section
+from blackstart.linux.systemd import (
+    parse_blocks,
+)
 from blackstart.model.facts import Mount, Observed
 from blackstart.model.host_storage import MountedFilesystem
 from blackstart.model.mount_answer import mount_probe_command
@@ -23,13 +25,11 @@ AUTOMOUNTS = shell_section(
 
 def read_automounts(lines: Lines) -> tuple[MountedFilesystem, ...]:
     """Parse the blocks of ``systemctl show``, each of which describes one mount unit."""
-    blocks = re.split(r"\n\n+", "\n".join(lines))
-    units = (dict(line.partition("=")[::2] for line in block.splitlines()) for block in blocks)
     return tuple(
         MountedFilesystem(
             source=unit["What"], target=unit["Where"], fstype=unit.get("Type", ""), options=()
         )
-        for unit in units
+        for unit in parse_blocks(lines)
         if unit.get("What") and unit.get("Where")
     )
 

@@ -18,6 +18,7 @@ from blackstart.drivers.sections import (
     program_section,
     shell_section,
 )
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SYSTEMD_MARKER
 from blackstart.model.host_boot import ClusterFile, LastEnd
 from blackstart.model.observed import Observed
 
@@ -128,7 +129,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 MACHINE = Subject(
     _parse_facts,
     (
-        builtin_section("container", _SH("container"), source="/run/systemd/container"),
+        builtin_section("container", SET_CONTAINER_TYPE + _SH("container"), source=SYSTEMD_MARKER),
         OOM_COUNT,
         builtin_section(
             "crashes", _SH("crashes"), source="/sys/fs/pstore, /var/lib/systemd/pstore"

@@ -1,16 +1,7 @@
 # shellcheck shell=sh
 
 #: container
-kind=''
-[ ! -r /run/systemd/container ] || read -r kind </run/systemd/container || :
-[ -d /run/systemd/system ] || {
-    # Marker files and a variable of container engines; a systemd inside has reported the kind
-    # already.
-    [ ! -e /.dockerenv ] || kind=docker
-    [ ! -e /run/.containerenv ] || kind=podman
-    [ -z "$KUBERNETES_SERVICE_HOST" ] || kind=kubernetes
-}
-printf 'container %s\n' "$kind"
+printf 'container %s\n' "${container_type?}"
 vendor=''
 [ ! -r /sys/class/dmi/id/sys_vendor ] || read -r vendor </sys/class/dmi/id/sys_vendor || :
 while read -r key flags; do

@@ -12,8 +12,9 @@ from typing import Any
 from blackstart.collect.host.mount_options import MOUNT_OPTIONS, read_mount_options
 from blackstart.collect.host.subject import Lines, Reader, Rows, Subject, derive_fact
 from blackstart.drivers.sections import HIDDEN, ShellFile, builtin_section, shell_section
+from blackstart.linux.mounts import parse_mounts, unescape
 from blackstart.model.host_boot import Bound, Content, CrypttabLine, FstabLine
-from blackstart.model.host_storage import BlockDevice, MountedFilesystem, unescape
+from blackstart.model.host_storage import BlockDevice, MountedFilesystem
 from blackstart.model.located import Line
 from blackstart.model.mounting import COMES_AND_GOES
 from blackstart.model.observed import Observed, propagate_unknown
@@ -132,15 +133,9 @@ def read_crypttab(rows: Rows, keys: Collection[str]) -> tuple[CrypttabLine, ...]
 
 def read_mounted(lines: Collection[str]) -> Iterator[MountedFilesystem]:
     """Parse the lines of ``/proc/self/mounts``. Raises ``ValueError`` for invalid ones."""
-    for line in lines:
-        source, target, fstype, options, *_ = line.split(" ")
-        if not target.startswith("/"):
-            raise ValueError(repr(line)[:80])
+    for entry in parse_mounts(lines):
         yield MountedFilesystem(
-            source=unescape(source),
-            target=unescape(target),
-            fstype=fstype,
-            options=tuple(options.split(",")),
+            source=entry.source, target=entry.path, fstype=entry.type, options=entry.options
         )
 
 

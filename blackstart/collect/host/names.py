@@ -7,6 +7,7 @@ from typing import Any
 
 from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject
 from blackstart.drivers.sections import shell_section
+from blackstart.linux import resolvers
 from blackstart.model.host_boot import HostsLine
 from blackstart.model.host_network import OwnName
 from blackstart.model.observed import Observed
@@ -14,8 +15,6 @@ from blackstart.model.observed import Observed
 HOSTS, RESOLVED = "/etc/hosts", "/etc/systemd/resolved.conf"
 TEMPLATES = "/etc/cloud/templates/hosts."
 _MANAGED = "'manage_etc_hosts' as True"
-STUB, BEHIND_STUB = "/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"
-BEHIND_DNSMASQ = "/run/NetworkManager/no-stub-resolv.conf"
 # getent exits with 2 if the name is unknown, which is a valid result.
 _OWN_NAME = """\
 read -r own </proc/sys/kernel/hostname; printf '%s\\n' "$own"
@@ -56,16 +55,8 @@ def read_own_name(lines: Lines) -> OwnName:
 
 
 def read_resolvers(files: Files) -> Lines:
-    """Return the name servers; for a local stub resolver, return its upstream servers.
-
-    The stubs of systemd-resolved and NetworkManager are recognised.
-    """
-    servers = _parse_nameservers(files.get(STUB, ()))
-    if servers == ("127.0.0.53",):
-        return _parse_nameservers(files.get(BEHIND_STUB, ()))
-    if servers == ("127.0.0.1",):
-        return _parse_nameservers(files.get(BEHIND_DNSMASQ, ())) or servers
-    return servers
+    """Return the name servers; for a local stub resolver, return its upstream servers."""
+    return resolvers.upstream_servers(lambda path: (text for _, text in files.get(path, ())))
 
 
 def is_stub_listener_disabled(files: Files) -> bool:
@@ -77,7 +68,7 @@ def is_stub_listener_disabled(files: Files) -> bool:
 
 def parse_search_domain(files: Files) -> str:
     """Return the first DNS search domain, or an empty text."""
-    for path in (STUB, BEHIND_STUB):
+    for path in (resolvers.RESOLV_CONF, resolvers.BEHIND_RESOLVED):
         for _, text in files.get(path, ()):
             match text.split():
                 case ["search" | "domain", domain, *_] if domain != ".":
@@ -85,16 +76,11 @@ def parse_search_domain(files: Files) -> str:
     return ""
 
 
-def _parse_nameservers(rows: Rows) -> Lines:
-    fields = (text.split() for _, text in rows)
-    return tuple(words[1] for words in fields if words[:1] == ["nameserver"] and len(words) > 1)
-
-
 def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "hosts_file": reader.fact_from_files(HOSTS, parse_hosts_with_persistence),
         "hostname_resolution": reader.fact("own_name", read_own_name),
-        "resolvers": reader.fact_from_files(STUB, read_resolvers),
+        "resolvers": reader.fact_from_files(resolvers.RESOLV_CONF, read_resolvers),
         "resolved_stub_disabled": reader.fact_from_files(RESOLVED, is_stub_listener_disabled),
     }
 
@@ -103,7 +89,7 @@ NAMES = Subject(
     _parse_facts,
     (shell_section("own_name", 6, _OWN_NAME, statuses=(0, 2), source="getent ahosts $(hostname)"),),
     {
-        **dict.fromkeys((HOSTS, STUB, BEHIND_STUB, BEHIND_DNSMASQ), "all"),
+        **dict.fromkeys((HOSTS, *resolvers.FILES), "all"),
         f"{TEMPLATES}*.tmpl": "all",
         **dict.fromkeys((RESOLVED, f"{RESOLVED}.d/*.conf"), "all"),
     },

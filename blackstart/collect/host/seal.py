@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 
 from blackstart.drivers.sections import ShellFile
+from blackstart.linux.mounts import NETWORK_TYPES
 
 _SH = ShellFile(__file__)
 _UNSHARE = "unshare --mount --propagation private"
@@ -16,5 +17,5 @@ def with_read_only_mounts(text: str) -> str:
     If the namespace cannot be created, the script runs unprotected. It can tell which applies from
     the shell variable ``sealed``, which is ``yes`` or ``no``.
     """
-    inner = shlex.quote(_SH("seal") + text)
+    inner = shlex.quote(_SH("seal", NETWORK_TYPES="|".join(sorted(NETWORK_TYPES))) + text)
     return f"! {_UNSHARE} true 2>/dev/null || exec {_UNSHARE} sh -c {inner}\nsealed=no\n{text}"

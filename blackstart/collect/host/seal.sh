@@ -13,7 +13,8 @@ seal() {
         *\\*) place=$(printf %b "$place") ;;
         esac
         # A network file system may hang.
-        case $kind in autofs\ *|nfs*|cifs\ *|smb3\ *|ceph\ *|fuse[.\ ]*|*\ ro,*) continue ;; esac
+        case ${kind%% *} in autofs|fuse|fuse.*|@NETWORK_TYPES@) continue ;; esac
+        case $kind in *\ ro,*) continue ;; esac
         mount -n -o remount,bind,ro "$place" || [ ! -w "$place" ] || return
     done
     [ ! -w / ] && mount -n -t tmpfs -o mode=755 scratch /tmp || return

@@ -284,7 +284,7 @@ for line in $shown; do
 done
 export SYSTEMD_UNIT_PATH SYSTEMD_COLORS=0 SYSTEMD_LOG_TARGET=console SYSTEMD_LOG_LEVEL=notice
 set +f; cd /usr || exit
-said=$(systemd-analyze verify --man=no default.target "$@" 2>&1)
+said=$(systemd-analyze verify --man=no -- default.target "$@" 2>&1)
 case $?/$said in
 12[67]/*|13[0-9]/*|*'Failed to initialize manager'*|*'Failed to start up manager'*|*'Failed to setup working'*)
     printf '%s\n' "$said" >&2; exit 1 ;;

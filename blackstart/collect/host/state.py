@@ -22,9 +22,9 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import DriverError
+from blackstart.linux.mounts import unescape
 from blackstart.model.facts import HostFacts, Mount, Observed, unknown_fact, unknown_record
 from blackstart.model.families import canonical_address, family
-from blackstart.model.host_storage import unescape
 from blackstart.model.mount_answer import wait_for_open_command
 from blackstart.pace import paced_seconds
 

@@ -21,7 +21,8 @@ from blackstart.drivers.sections import (
     program_section,
     shell_section,
 )
-from blackstart.model.host_storage import EncryptedDataset, Exports, FreeSpace, PoolImport, unescape
+from blackstart.linux.mounts import unescape
+from blackstart.model.host_storage import EncryptedDataset, Exports, FreeSpace, PoolImport
 from blackstart.model.located import Line
 from blackstart.model.observed import Observed, propagate_unknown
 from blackstart.model.raid_status import read_arrays, read_pool

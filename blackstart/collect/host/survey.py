@@ -11,7 +11,7 @@ from blackstart.collect.host.docker import ACTIVE, read_engine
 from blackstart.collect.host.files import files_section
 from blackstart.collect.host.machine import parse_container_type
 from blackstart.collect.host.mounts import FSTAB, read_fstab, read_mounted
-from blackstart.collect.host.names import BEHIND_STUB, STUB, parse_search_domain, read_own_name
+from blackstart.collect.host.names import parse_search_domain, read_own_name
 from blackstart.collect.host.network import LISTENING, parse_interfaces
 from blackstart.collect.host.storage import ETAB, read_exports
 from blackstart.collect.host.subject import Lines, Reader, Subject
@@ -20,6 +20,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import DRIVERS
 from blackstart.drivers.sections import SectionOutput, builtin_section, run, shell_section
 from blackstart.errors import Rejected
+from blackstart.linux.resolvers import BEHIND_RESOLVED, RESOLV_CONF
 from blackstart.model.families import parse_proc_net_address
 from blackstart.model.host_survey import Daemons, HostSurvey, Kind, Listener
 
@@ -54,7 +55,9 @@ _ARP_TABLE = """\
 while read -r address hardware flags mac rest; do
     case $flags in 0x2 | 0x6) printf '%s %s\\n' "$address" "$mac" ;; esac
 done </proc/net/arp"""
-_FILES = Subject(lambda _: {}, files={STUB: "all", BEHIND_STUB: "all", FSTAB: "table", ETAB: "all"})
+_FILES = Subject(
+    lambda _: {}, files={RESOLV_CONF: "all", BEHIND_RESOLVED: "all", FSTAB: "table", ETAB: "all"}
+)
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
 SECTIONS = (
     builtin_section("kinds", KINDS, source="files that identify hypervisors, k3s and NAS systems"),
@@ -81,7 +84,7 @@ def parse_survey(host: str, answers: Mapping[str, SectionOutput]) -> HostSurvey:
     reader = Reader(host, SECTIONS, answers)
     return HostSurvey(
         own_name=reader.fact("own_name", read_own_name),
-        domain=reader.fact_from_files(STUB, parse_search_domain),
+        domain=reader.fact_from_files(RESOLV_CONF, parse_search_domain),
         kinds=reader.fact("kinds", _parse_host_kinds),
         listeners=reader.fact("listeners", read_listeners),
         cards=reader.fact("cards", parse_interfaces),

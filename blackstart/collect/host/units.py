@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from blackstart.collect.host.state import FAILED, parse_failed_units
 from blackstart.collect.host.subject import Files, Reader, Subject
 from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no, program_section
+from blackstart.linux.mounts import NFS_TYPES
+from blackstart.linux.systemd import (
+    listed_units,
+    parse_blocks,
+)
 from blackstart.model.host_boot import EmergencyShell
 from blackstart.model.host_units import ALWAYS_THERE, UNIT_FILES, Unit
 from blackstart.model.observed import Observed, propagate_unknown
@@ -50,7 +54,7 @@ def read_units(lines: Sequence[str]) -> tuple[Unit, ...]:
     Raises ``ValueError`` or ``KeyError`` for invalid input, including empty output, since every
     systemd has units.
     """
-    units = {unit.name: unit for unit in map(_parse_unit, _split_property_blocks(lines))}
+    units = {unit.name: unit for unit in map(_parse_unit, parse_blocks(lines))}
     if not units:
         raise ValueError("systemctl lists no units")
     return tuple(units.values())
@@ -77,19 +81,8 @@ def is_emergency_login_forced(files: Files) -> bool:
     )
 
 
-def _split_property_blocks(lines: Sequence[str]) -> Iterator[dict[str, str]]:
-    block: dict[str, str] = {}
-    for line in (*lines, ""):
-        if line:
-            key, _, value = line.partition("=")
-            block[key] = value
-        elif block:
-            yield block
-            block = {}
-
-
 def _parse_unit(block: dict[str, str]) -> Unit:
-    options = block.get("Options", "") if block.get("Type") in ("nfs", "nfs4") else ""
+    options = block.get("Options", "") if block.get("Type") in NFS_TYPES else ""
     return Unit(
         name=block["Id"],
         load=block["LoadState"],
@@ -100,11 +93,11 @@ def _parse_unit(block: dict[str, str]) -> Unit:
         source=block.get("SourcePath", ""),
         where=block.get("Where", ""),
         stale=block["NeedDaemonReload"] == "yes",
-        wanted_by=_units_in_properties(block, *_STARTED_BY),
-        triggered_by=tuple(block.get("TriggeredBy", "").split()),
+        wanted_by=_sorted_units(block, *_STARTED_BY),
+        triggered_by=listed_units(block, "TriggeredBy"),
         bus_name=block.get("BusName", ""),
-        after=_units_in_properties(block, "After"),
-        required_by=_units_in_properties(block, *_REQUIRED_BY),
+        after=_sorted_units(block, "After"),
+        required_by=_sorted_units(block, *_REQUIRED_BY),
         since_s=int(block.get("ActiveEnterTimestampMonotonic") or 0) / 1e6,
         retries=_restarts_indefinitely(block),
         nfs_options=tuple(filter(None, options.split(","))),
@@ -122,12 +115,8 @@ def _restarts_indefinitely(block: dict[str, str]) -> bool:
     return again and (slow or block.get("StartLimitIntervalUSec") == "0")
 
 
-def _units_in_properties(block: dict[str, str], *keys: str) -> tuple[str, ...]:
-    """Return the units listed in these properties; a name with a backslash is quoted."""
-    found: set[str] = set()
-    for text in (block.get(key, "") for key in keys):
-        found |= {*(shlex.split(text) if '"' in text else text.split())}
-    return tuple(sorted(found))
+def _sorted_units(block: dict[str, str], *keys: str) -> tuple[str, ...]:
+    return tuple(sorted(listed_units(block, *keys)))
 
 
 def _emergency_shell_fact(reader: Reader) -> Observed[EmergencyShell]:
@@ -156,7 +145,7 @@ def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 _SHOWN = program_section(
     "units",
     20,
-    *("systemctl", "show", "--no-pager", "-p", _UNIT_PROPERTIES, *_UNITS),
+    *("systemctl", "show", "--no-pager", "-p", _UNIT_PROPERTIES, "--", *_UNITS),
     source="systemctl show",
 )
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.host_boot import (
     DockerApiClient,
     Upgrades,
@@ -49,7 +50,12 @@ UPGRADES = Subject(
     _parse_facts,
     (
         only_if_path_exists(
-            shell_section("upgrades", 20, _SH("upgrades"), source="dpkg-query, apt-cache policy"),
+            shell_section(
+                "upgrades",
+                20,
+                SET_CONTAINER_TYPE + _SH("upgrades"),
+                source="dpkg-query, apt-cache policy",
+            ),
             *(f"/var/lib/dpkg/info/{name}.list" for name in _PACKAGES),
         ),
     ),

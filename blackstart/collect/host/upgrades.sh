@@ -6,9 +6,8 @@
 # are not pending. A stopped engine is not queried, as that would start it.
 set -f; set --; confined=no old=''
 unset DOCKER_HOST; export DOCKER_CONTEXT=default
-kind='' profile=''
-[ ! -r /run/systemd/container ] || read -r kind </run/systemd/container
-[ "$kind" != lxc ] || read -r profile 2>/dev/null </proc/self/attr/current
+profile=''
+[ "${container_type?}" != lxc ] || read -r profile 2>/dev/null </proc/self/attr/current
 case $profile in lxc*) confined=yes; echo confined ;; esac
 for row in $(dpkg-query -W -f '${db:Status-Want},${Package},${Version}\n' \
     docker-ce docker.io containerd.io lxc-pve 2>/dev/null); do

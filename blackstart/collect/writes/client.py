@@ -15,7 +15,8 @@ from blackstart.drivers.sections import (
     program_section,
     shell_section,
 )
-from blackstart.hoststate.agent.mounts import parse_mountinfo
+from blackstart.linux import databases
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mountinfo
 from blackstart.model.open_writes import HostWrites, OpenFile, ShareMount
 from blackstart.pace import paced_seconds
 
@@ -24,10 +25,10 @@ _SHELL = ShellFile(__file__)
 
 
 def sections(
-    types: str = "nfs4?|cifs|smb3", sysfs: str = "/sys", swaps: str = "/proc/swaps"
+    types: str = "|".join(PROTOCOL_OF_TYPE), sysfs: str = "/sys", swaps: str = "/proc/swaps"
 ) -> tuple[Section, ...]:
     """Return the sections that list a host's addresses and its open files on these file systems."""
-    named = (contents.IMAGE_NAMES, contents.DATABASE_NAMES, contents.ORDINARY_NAMES)
+    named = (contents.IMAGE_NAMES, databases.FILE_NAMES, contents.ORDINARY_NAMES)
     script = _SHELL(
         "files",
         TYPES=shlex.quote(f"^({types})$"),
@@ -67,8 +68,7 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> HostWrites:
 
 def _parse_mount(line: str) -> ShareMount:
     (mount,) = parse_mountinfo([line])
-    listed = line.partition(" - ")[2].split(" ", 2)[2]
-    options = dict(option.partition("=")[::2] for option in listed.split(","))
+    options = option_values(mount.options)
     is_nfs = mount.type.startswith("nfs")
     mode = next((option for option in ("soft", "softerr") if option in options), "hard")
     return ShareMount(

@@ -16,8 +16,7 @@ from blackstart.collect.writes.addresses import address_of_endpoint
 from blackstart.collect.writes.contents import content_by_name
 from blackstart.collect.writes.samba import parse_smbstatus
 from blackstart.drivers.sections import NotUnderstood, Section, ShellFile, shell_section
-from blackstart.hoststate.agent.mounts import parse_mountinfo
-from blackstart.model.host_storage import unescape
+from blackstart.linux.mounts import parse_mountinfo, unescape
 from blackstart.model.mount_answer import PORTS
 from blackstart.model.open_writes import (
     NfsExport,

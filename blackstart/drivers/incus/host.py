@@ -23,6 +23,10 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import DriverError
+from blackstart.linux.systemd import (
+    listed_units,
+    parse_blocks,
+)
 from blackstart.model.host_units import TRUENAS_MIDDLEWARE_UNIT
 from blackstart.model.incus_guests import (
     CLUSTERED,
@@ -273,10 +277,9 @@ def _parse_units(lines: Lines) -> Iterator[IncusUnit]:
 
     A unit that is not enabled still starts if a target wants or requires it.
     """
-    for block in "\n".join(lines).strip().split("\n\n"):
-        unit = dict(line.split("=", 1) for line in block.splitlines())
+    for unit in parse_blocks(lines):
         state = unit.get("UnitFileState", "")
-        wanting = f"{unit.get('WantedBy', '')} {unit.get('RequiredBy', '')}".split()
+        wanting = listed_units(unit, "WantedBy", "RequiredBy")
         linked = any(it.endswith(".target") for it in wanting)
         lasting = state not in ("", "enabled-runtime", "masked", "masked-runtime")
         yield IncusUnit(

@@ -17,6 +17,7 @@ from blackstart.hoststate.agent.behaviour_processes import Holder
 from blackstart.hoststate.agent.jobs import read_text
 from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.services import Services
+from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
 
 MOST_SETTINGS_FILES = 40
 MOST_ENTRIES = 5000
@@ -101,9 +102,9 @@ class Files:
 
     def has_name_server(self) -> bool | None:
         """Return whether resolv.conf names a server, or ``None`` if it cannot be read."""
-        for path, status in islice(self._walk(["/etc/resolv.conf"]), 1):
+        for path, status in islice(self._walk([RESOLV_CONF]), 1):
             if stat.S_ISREG(status.st_mode):
-                return re.search(r"(?m)^nameserver\s", read_text(self._root + path)) is not None
+                return bool(parse_servers(read_text(self._root + path).splitlines()))
         return None
 
     def _settings(self) -> str:

@@ -11,8 +11,9 @@ from functools import cache, cached_property
 from itertools import islice
 
 from blackstart.hoststate.agent.jobs import Json, read_text
-from blackstart.hoststate.agent.mounts import Mount, is_below, mount_at, mounts_of
+from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.hoststate.agent.processes import Process
+from blackstart.linux.mounts import Mount
 
 MOST_DESCRIPTORS = 2048
 MOST_FILES = 200

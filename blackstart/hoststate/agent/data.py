@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
-from blackstart.hoststate.agent.databases import ENGINES, read_server
+from blackstart.hoststate.agent.databases import read_server
 from blackstart.hoststate.agent.directories import (
     MOST_PER_OWNER,
     WORKING_DIRECTORY,
@@ -19,6 +19,7 @@ from blackstart.hoststate.agent.jobs import READ_HANGS, TIMED_OUT, Job, Json, ru
 from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.hoststate.agent.services import Services
 from blackstart.hoststate.agent.shares import read_kernel_exports
+from blackstart.linux.databases import queryable_engine
 
 
 def read_databases(services: Services) -> Json:
@@ -26,16 +27,17 @@ def read_databases(services: Services) -> Json:
     jobs: dict[str, Job] = {}
     servers: dict[str, Json] = {}
     for owner, processes in services.owners.items():
-        pids = {it.pid for it in processes if it.name in ENGINES}
+        pids = {it.pid for it in processes if queryable_engine(it.name)}
         for process in (it for it in processes if it.pid in pids and it.parent not in pids):
-            key = f"{owner} {ENGINES[process.name]}"
+            engine = queryable_engine(process.name)
+            key = f"{owner} {engine}"
             own = [it for it in services.endpoints if it.process is process and "tcp" in it.inner]
             container = services.container_of(owner)
             inside = [*container.get("addresses", ())]
             address = inside[0] if inside else own[0].address if own else ""
             excluded = {it.port for it in own} & {*services.request["exclude_ports"]}
             is_locked = key in services.request["hold"]
-            servers[key] = {"owner": owner, "engine": ENGINES[process.name]}
+            servers[key] = {"owner": owner, "engine": engine}
             servers[key]["path"] = process.link("cwd")
             servers[key]["refused"] = is_locked
             may_connect = services.request["requests"] and not (is_locked or excluded)

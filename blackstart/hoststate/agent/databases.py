@@ -15,17 +15,10 @@ from contextlib import closing, suppress
 from blackstart.hoststate.agent.jobs import Json, enter_root, read_text
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import receive
+from blackstart.linux.databases import queryable_engine
 
 MOST_DATABASES = 32
 MOST_TABLES = 1000
-ENGINES = {
-    "postgres": "PostgreSQL",
-    "postmaster": "PostgreSQL",
-    "mariadbd": "MariaDB",
-    "mysqld": "MySQL",
-    "redis-server": "Redis",
-    "valkey-server": "Redis",
-}
 _DATABASES = (
     "select datname, current_setting('transaction_read_only') from pg_database "
     "where datallowconn and not datistemplate order by 1"
@@ -52,7 +45,7 @@ class LoginRequired(Exception):
 
 def read_server(process: Process, address: str, *, may_connect: bool) -> Json:
     """Return the sizes of a server's databases by name. ``address`` leads to a Redis server."""
-    engine = ENGINES[process.name]
+    engine = queryable_engine(process.name)
     if engine == "Redis":
         return _read_redis(process, address) if may_connect else {"skipped": "requests are off"}
     ids = process.owner_ids

@@ -20,10 +20,12 @@ from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.services import Services
-
-_COMMAND = re.compile(
-    r"(?m)^ExecStart(Pre)?=\{ path=(.*?) ; argv\[\]=\S*(.*?) ; ignore_errors=(\w+)"
+from blackstart.linux.systemd import (
+    parse_blocks,
+    show_arguments,
 )
+
+_COMMAND = re.compile(r"(?m)^\{ path=(.*?) ; argv\[\]=\S*(.*?) ; ignore_errors=(\w+)")
 _CREATED = ("Runtime", "State", "Cache", "Logs", "Configuration", "Root")
 """With one of these directories, a unit's working directory need not exist beforehand."""
 _PROPERTIES = (
@@ -71,32 +73,32 @@ def _read(triggered: dict[str, str], disks: Disks) -> Json:
 def _units(triggered: dict[str, str]) -> Iterator[tuple[str, Job]]:
     if not triggered:
         return
-    command = ["systemctl", "show", f"--property={','.join(_PROPERTIES)}", "--"]
     services = [*dict.fromkeys(triggered.values())]
-    done = subprocess.run([*command, *services], capture_output=True, check=True)
-    shown = dict(zip(services, done.stdout.decode(errors="replace").split("\n\n")))
+    done = subprocess.run(show_arguments(_PROPERTIES, services), capture_output=True, check=True)
+    shown = dict(zip(services, parse_blocks(done.stdout.decode(errors="replace").split("\n"))))
     for trigger, service in triggered.items():
-        if (job := job_of_unit(shown.get(service, ""))).needs:
+        if (job := job_of_unit(shown.get(service, {}))).needs:
             yield trigger, job
 
 
-def job_of_unit(shown: str) -> Job:
-    """Return what a service needs, from the output of ``systemctl show``.
+def job_of_unit(unit: dict[str, str]) -> Job:
+    """Return what a service needs, given its properties.
 
     Only its first command counts, because that may create the files of the later ones.
     """
-    files = re.findall(r"(?m)^EnvironmentFiles=(/[^*?\n]*) \(ignore_errors=no\)", shown)
+    files = re.findall(r"(?m)^(/[^*?\n]*) \(ignore_errors=no\)", unit.get("EnvironmentFiles", ""))
     job = Job(dict.fromkeys(files, "file"))
-    if not re.search(rf"(?m)^({'|'.join(_CREATED)})Directory=.", shown):
-        job.needs |= dict.fromkeys(re.findall(r"(?m)^WorkingDirectory=(/.+)", shown), "directory")
-    commands = sorted(_COMMAND.findall(shown), key=lambda it: not it[0])
-    for _, program, arguments, ignores_errors in commands[:1]:
+    directory = unit.get("WorkingDirectory", "")
+    if re.match("/.", directory) and not any(unit.get(f"{kind}Directory") for kind in _CREATED):
+        job.needs[directory] = "directory"
+    commands = _COMMAND.findall(unit.get("ExecStartPre") or unit.get("ExecStart", ""))
+    for program, arguments, ignores_errors in commands[:1]:
         if ignores_errors == "no":
             job.needs |= needs_of_command(shlex.quote(program) + arguments)
     # The name of an instance may be its user, and the instance of a socket is made up.
-    if not re.search(r"(?m)^(DynamicUser=yes|Id=.*@0\.service)$", shown):
-        for user in re.findall(r"(?m)^User=([^\d\n].*)", shown):
-            job.obstacles.update(missing_user(user))
+    is_made_up = unit.get("DynamicUser") == "yes" or unit.get("Id", "").endswith("@0.service")
+    if not is_made_up and re.match(r"\D", user := unit.get("User", "")):
+        job.obstacles.update(missing_user(user))
     return job
 
 

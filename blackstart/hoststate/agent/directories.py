@@ -14,11 +14,12 @@ from dataclasses import dataclass
 from blackstart.hoststate.agent.accounts import Credentials, credentials_of
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, describe_error, enter_root
-from blackstart.hoststate.agent.mounts import Mount, is_below, mount_at, mounts_of, resolve
+from blackstart.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.settings import configured_paths
 from blackstart.hoststate.agent.sqlite import measure_databases
 from blackstart.hoststate.agent.walk import SCRATCH, count_files
+from blackstart.linux.mounts import Mount
 
 MOST_PER_OWNER = 24
 MOST_LINKED = 6

@@ -9,8 +9,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from blackstart.hoststate.agent.jobs import Json, read_text
-from blackstart.hoststate.agent.mounts import Mount, mount_at, mounts_of
+from blackstart.hoststate.agent.mounts import mount_at, mounts_of
 from blackstart.hoststate.agent.pools import POOLED
+from blackstart.linux.mounts import Mount
 
 HDIO_DRIVE_CMD = 0x031F
 CHECK_POWER_MODE = 0xE5

@@ -4,64 +4,13 @@ from __future__ import annotations
 
 import os
 import posixpath
-import re
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
 
 from blackstart.hoststate.agent.jobs import read_text
+from blackstart.linux.mounts import Mount, parse_mountinfo
 
-NETWORK_FILE_SYSTEMS = re.compile(
-    r"nfs4?|cifs|smb3|smbfs|9p|virtiofs|lustre|beegfs|afs|pvfs2"
-    r"|(fuse\.)?(ceph(-fuse)?|sshfs|rclone|gluster.*|davfs2?|s3fs|juicefs|gcsfuse|blobfuse2|goofys)"
-)
-"""Covers ``model.mounting.NETWORK``, which the agent cannot import on a host."""
 MOST_LINKS = 16
 _TABLES: dict[str, list[Mount]] = {}
-
-
-@dataclass(frozen=True)
-class Mount:
-    """A line of mountinfo (proc_pid_mountinfo(5)); ``root`` is the mounted part of the source.
-
-    A ``private`` mount receives no later mounts from another namespace. ``options`` are those of
-    the file system, which can be read-only although this mount of it ``is_mounted_rw``.
-    """
-
-    id: str
-    device: str
-    root: str
-    path: str
-    type: str
-    source: str
-    writable: bool
-    private: bool = False
-    options: tuple[str, ...] = ()
-    is_mounted_rw: bool = True
-
-    @property
-    def is_remote(self) -> bool:
-        """Return whether a read can hang because a server is down."""
-        return NETWORK_FILE_SYSTEMS.fullmatch(self.type) is not None
-
-
-def parse_mountinfo(lines: Iterable[str]) -> list[Mount]:
-    """Parse a mount table. Raises ``ValueError``."""
-
-    def unescape(text: str) -> str:
-        return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), text)
-
-    mounts = []
-    for line in lines:
-        own, _, rest = line.partition(" - ")
-        number, _, device, root, path, options = own.split(" ")[:6]
-        kind, source, shared = rest.split(" ")[:3]
-        writable = options[:2] == shared[:2] == "rw"
-        private = " shared:" not in own and " master:" not in own
-        if "\\" in line:
-            root, path, source = map(unescape, (root, path, source))
-        flags = writable, private, tuple(shared.split(",")), options[:2] == "rw"
-        mounts.append(Mount(number, device, root, path, kind, source, *flags))
-    return mounts
 
 
 def mounts_of(pid: int | str) -> list[Mount]:

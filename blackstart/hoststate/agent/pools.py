@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from blackstart.hoststate.agent.jobs import Json, read_text
-from blackstart.hoststate.agent.mounts import Mount, mount_at
+from blackstart.hoststate.agent.mounts import mount_at
+from blackstart.linux.mounts import Mount
 
 POOLED = re.compile(r"zfs|btrfs|bcachefs|fuse\.(mergerfs|shfs|unionfs)")
 SYSFS = "/sys"

@@ -11,6 +11,7 @@ from contextlib import suppress
 
 from blackstart.hoststate.agent.jobs import Json, read_text
 from blackstart.hoststate.agent.processes import Process
+from blackstart.linux.mounts import unescape
 
 _SHOW_EXPORTS = (
     *("busctl", "--json=short", "--auto-start=no", "call", "org.ganesha.nfsd"),
@@ -58,7 +59,7 @@ def read_kernel_exports() -> dict[str, Json]:
     for path, client, access in re.findall(
         r"(?m)^(\S+)\s+(\S*)\((r[ow])", read_text("/var/lib/nfs/etab")
     ):
-        plain = path.replace("\\040", " ")
+        plain = unescape(path)
         found[f"NFS export {plain} to {client}"] = {"path": plain, "access": access}
     return found
 

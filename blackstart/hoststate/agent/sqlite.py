@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 
 from blackstart.hoststate.agent.jobs import Json
+from blackstart.linux.databases import SQLITE_SIGNATURE
 
 MOST_WAL_FRAMES = 5000
 MOST_SCHEMA_PAGES = 200
@@ -41,7 +42,7 @@ def _open_pages(path: str, stack: ExitStack) -> Callable[[int], bytes] | None:
         return None
     file = stack.enter_context(open(path, "rb", buffering=0)).fileno()  # noqa: SIM115
     header = os.pread(file, 100, 0)
-    if len(header) < 100 or not header.startswith(b"SQLite format 3\0"):
+    if len(header) < 100 or not header.startswith(SQLITE_SIGNATURE):
         return None
     size = int.from_bytes(header[16:18], "big")
     size = 65536 if size == 1 else size

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import re
 
-from blackstart.hoststate.agent.databases import ENGINES
 from blackstart.hoststate.agent.dialogues import DIALOGUES
 from blackstart.hoststate.agent.greetings import read_configuration
 from blackstart.hoststate.agent.pods import is_of_kubernetes
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.services import EPHEMERAL_PORTS, Endpoint, Services
+from blackstart.linux.databases import queryable_engine
 
 ON_DEMAND = "it starts on demand"
 ACTIVATORS = re.compile(r"systemd|x?inetd|inetutils-inetd")
 """Matches the programs that hold a port in order to start its service."""
-_COMPARED_OTHERWISE = (*ENGINES, "sshd", "sshd-session", "containerd", "dockerd")
+_COMPARED_OTHERWISE = ("sshd", "sshd-session", "containerd", "dockerd")
 _DHCP_CLIENT_PORTS = (68, 546)
 
 
@@ -29,7 +29,12 @@ def record_unasked_ports(services: Services) -> None:
     for endpoint in (*services.endpoints, *services.unreachable):
         server = endpoint.activated or endpoint
         number, _, transport = endpoint.inner.partition("/")
-        if (endpoint.owner, number) in asked or server.process.name in _COMPARED_OTHERWISE:
+        name = server.process.name
+        if (
+            (endpoint.owner, number) in asked
+            or name in _COMPARED_OTHERWISE
+            or queryable_engine(name)
+        ):
             continue
         if "pods" in services.request and is_of_kubernetes(server.process):
             continue

@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator
 
 from blackstart.hoststate.agent.behaviour_processes import generalise
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS
 from blackstart.hoststate.behaviour.model import Connection, LoggedError
 from blackstart.hoststate.behaviour.signs import ServicePair
 from blackstart.hoststate.behaviour.templates import digest
 from blackstart.hoststate.fault_window import FaultWindow
 from blackstart.hoststate.model import HostState, Mount
 from blackstart.hoststate.storage.users import mount_point_of, users_of
+from blackstart.linux.mounts import is_remote
 
 
 def fault_of(pair: ServicePair) -> FaultWindow | None:
@@ -90,7 +90,7 @@ def _interrupted_mounts(state: HostState, fault: FaultWindow) -> set[str]:
 def _is_interrupted(mount: Mount, fault: FaultWindow) -> bool:
     if mount.type == "autofs":  # an idle automount does not show its server
         return bool(fault.machines) or (fault.is_local and not fault.units)
-    if not NETWORK_FILE_SYSTEMS.fullmatch(mount.type):
+    if not is_remote(mount.type):
         return False
     # A fault on the client, such as a packet filter, may have cut off any server.
     names = {mount.server, *re.findall(r"^(?://|\S+@)?([^:/]+)", mount.source)}

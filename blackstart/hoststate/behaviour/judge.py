@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
@@ -25,6 +24,9 @@ from blackstart.hoststate.behaviour.signs import START_S, ServicePair, Sign, Str
 from blackstart.hoststate.behaviour.templates import digest
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import YOUNG_S
+from blackstart.linux.systemd import (
+    quote_units,
+)
 
 PART = "behaviour"
 _FINDERS = (
@@ -235,6 +237,6 @@ def _fix(pair: ServicePair, sign: Sign) -> str:
     is_system_unit = not (owner.startswith("container ") or comparison.is_user_unit(owner))
     if sign.kind == "mounts" and is_system_unit:
         return (
-            f"order it after the unit that mounts {sign.item}: systemctl edit {shlex.quote(owner)}"
+            f"order it after the unit that mounts {sign.item}: systemctl edit {quote_units(owner)}"
         )
     return comparison.log_command(owner)

@@ -23,12 +23,14 @@ from blackstart.hoststate.startup.dependencies import address_providers, is_serv
 from blackstart.hoststate.startup.ordering import ORDERING, Ordering, parse_ordering
 from blackstart.hoststate.startup.symptoms import Suspect, suspects_of
 from blackstart.hoststate.startup.timeline import TIMELINE, Attempt, Timeline, parse_timeline
+from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
+from blackstart.linux.systemd import (
+    quote_units,
+)
 from blackstart.model.host_units import mount_unit
 from blackstart.model.races import NAMES, NETWORK, LostRace, Race
 
-RESOLVERS = sections.shell_section(
-    "resolvers", 20, "exec sed -n 's/^nameserver[[:space:]]*//p' /etc/resolv.conf"
-)
+RESOLVERS = sections.program_section("resolvers", 20, "cat", RESOLV_CONF)
 EXIT_S = 2.0
 """How long a program may take to log its error and exit."""
 SILENT_DELAY_S = 5.0
@@ -64,7 +66,7 @@ def read_lost_races(runner: CommandRunner, result: Assessment) -> dict[str, Lost
         return {}
     journal, units, resolvers = (answers[section.name].lines for section in wanted)
     timeline = parse_timeline(journal, result.after)
-    return Boot(result, timeline, parse_ordering(units), resolvers).lost_races()
+    return Boot(result, timeline, parse_ordering(units), parse_servers(resolvers)).lost_races()
 
 
 def with_lost_races(result: Assessment, races: Mapping[str, LostRace]) -> Assessment:
@@ -175,7 +177,7 @@ class Boot:
             return provider
         before = self.result.before
         own = {*address_providers(before), "::1"}
-        is_local = all(it.startswith("127.") or it.strip() in own for it in self.resolvers)
+        is_local = all(it.startswith("127.") or it in own for it in self.resolvers)
         needed = [NETWORK, *(name_servers(before) if is_local else ())]
         return max(needed, key=lambda it: (self._is_lost(it), self.timeline.ready_at(it) or 0.0))
 
@@ -220,5 +222,5 @@ class Boot:
         return (
             f"mkdir -p {shlex.quote(directory)} && "
             f"printf '%s\\n' {settings} >> {shlex.quote(f'{directory}/order.conf')} && "
-            f"systemctl daemon-reload && systemctl restart {shlex.quote(consumer)}"
+            f"systemctl daemon-reload && systemctl restart {quote_units(consumer)}"
         )

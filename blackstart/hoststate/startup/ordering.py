@@ -7,8 +7,11 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
+from blackstart.linux.systemd import (
+    listed_units,
+    parse_blocks,
+)
 from blackstart.model.boot_graph import reachable_parts
-from blackstart.model.host_units import property_blocks
 from blackstart.model.races import NAMES, NETWORK
 
 ORDERING = sections.shell_section(
@@ -61,7 +64,7 @@ def read_ordering(runner: CommandRunner, host: str) -> Ordering:
 
 def parse_ordering(lines: Iterable[str]) -> Ordering:
     """Parse the output of ``ORDERING``."""
-    units = {unit["Id"]: unit for unit in property_blocks(lines)}
+    units = {unit["Id"]: unit for unit in parse_blocks(lines) if "Id" in unit}
     active = {name for name, unit in units.items() if unit.get("ActiveState") == "active"}
     started = active | {
         name
@@ -70,12 +73,10 @@ def parse_ordering(lines: Iterable[str]) -> Ordering:
     }
     blocking = {name for name in active if name.endswith((".socket", ".automount"))}
     return Ordering(
-        {name: _names(units[name].get("After", ""), started) for name in started},
-        {name: _names(units[name].get("TriggeredBy", ""), blocking) for name in started},
+        {name: _names(units[name], "After", started) for name in started},
+        {name: _names(units[name], "TriggeredBy", blocking) for name in started},
     )
 
 
-def _names(text: str, among: set[str]) -> tuple[str, ...]:
-    """Split a list of units. systemctl quotes a name with a backslash, and doubles that."""
-    names = (word.strip('"').replace("\\\\", "\\") for word in text.split())
-    return tuple(name for name in names if name in among)
+def _names(unit: Mapping[str, str], key: str, among: set[str]) -> tuple[str, ...]:
+    return tuple(name for name in listed_units(unit, key) if name in among)

@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.hoststate.agent.mounts import Mount as TableEntry
 from blackstart.hoststate.model import Ext4Errors
 from blackstart.hoststate.subject import Lines, lines_with_tag
+from blackstart.linux.mounts import Mount as TableEntry
 from blackstart.model.mounting import DISK
 from blackstart.pace import paced_seconds
 

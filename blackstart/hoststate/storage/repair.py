@@ -10,6 +10,9 @@ from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.storage.users import users_of
 from blackstart.hoststate.subject import as_user
+from blackstart.linux.systemd import (
+    quote_units,
+)
 from blackstart.model.host_units import mount_unit
 
 _SYSTEM_MOUNTS = frozenset({"/", "/usr", "/var", "/var/lib", "/var/log", "/etc"})
@@ -90,8 +93,8 @@ def _service_commands(comparison: Comparison, verb: str, owners: Sequence[str]) 
     containers = [owner for owner in owners if owner.startswith("container ")]
     units = [name for name in owners if name not in containers]
     if system_units := [name for name in units if not comparison.is_user_unit(name)]:
-        yield shlex.join(["systemctl", verb, *system_units])
+        yield f"systemctl {verb} {quote_units(*system_units)}"
     for user, manager in (comparison.before.user_units.value or {}).items():
         if own := [name for name in units if name in manager.units and name not in system_units]:
-            yield as_user(shlex.quote(user), shlex.join(["systemctl", verb, *own]))
+            yield as_user(shlex.quote(user), f"systemctl {verb} {quote_units(*own)}")
     yield from filter(None, (comparison.container_command(owner, verb) for owner in containers))

@@ -5,10 +5,11 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Mapping
 
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
+from blackstart.hoststate.agent.mounts import is_below
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import DeferredJob
 from blackstart.hoststate.subject import Category, Subject, Trait
+from blackstart.linux.mounts import is_remote
 
 Jobs = Mapping[str, DeferredJob]
 
@@ -61,7 +62,7 @@ def _compare_obstacles(comparison: Comparison, old: Jobs, new: Jobs) -> None:
 
 def _compare_jobs(comparison: Comparison, old: Jobs, new: Jobs) -> None:
     mounts = (comparison.before.mounts.value or {}).items()
-    remote = [path for path, mount in mounts if NETWORK_FILE_SYSTEMS.fullmatch(mount.type)]
+    remote = [path for path, mount in mounts if is_remote(mount.type)]
     _compare_obstacles(comparison, old, new)
     for name in sorted(old.keys() & new.keys()):
         for path in sorted(_lost_files(old[name], new[name])):

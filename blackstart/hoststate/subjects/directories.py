@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
+from blackstart.hoststate.agent.mounts import is_below
 from blackstart.hoststate.agent.walk import MOST_DATABASES
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.kubernetes.model import ENGINE
@@ -15,6 +15,10 @@ from blackstart.hoststate.model import Directory
 from blackstart.hoststate.storage.repair import remount_command
 from blackstart.hoststate.subject import Category, Output, Subject
 from blackstart.hoststate.subjects.databases import describe_bytes
+from blackstart.linux.mounts import is_remote
+from blackstart.linux.systemd import (
+    quote_units,
+)
 
 LEAST_FILES = 3
 """Fewer files may be a lock and a socket."""
@@ -232,7 +236,7 @@ def _explain_other_file_system(
 def _restart_command(comparison: Comparison, owner: str) -> str:
     if owner.startswith("container "):
         return comparison.container_command(owner, "restart")
-    return f"systemctl restart {shlex.quote(owner)}"
+    return f"systemctl restart {quote_units(owner)}"
 
 
 def _mount_command(comparison: Comparison, point: str) -> str:
@@ -246,7 +250,7 @@ def _mount_point(comparison: Comparison, directory: Directory) -> str:
         path
         for path, mount in (comparison.before.mounts.value or {}).items()
         if path != "/" and is_below(directory.source or directory.path, path)
-        if bool(NETWORK_FILE_SYSTEMS.fullmatch(mount.type)) == directory.is_remote
+        if is_remote(mount.type) == directory.is_remote
     )
     return max(holding, key=len, default="")
 

@@ -22,6 +22,7 @@ from blackstart.hoststate.subject import (
     Subject,
     lines_with_tag,
 )
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.versions import version_series
 
 _SH = ShellFile(__file__)
@@ -103,6 +104,13 @@ MODULES = Subject(
     "kernel modules",
     _compare_modules,
     lambda output: _parse_modules(output.lines("modules")),
-    (shell_section("modules", 30, _SH("modules"), source="/proc/modules, /sys/bus, modules.dep"),),
+    (
+        shell_section(
+            "modules",
+            30,
+            SET_CONTAINER_TYPE + _SH("modules"),
+            source="/proc/modules, /sys/bus, modules.dep",
+        ),
+    ),
     category=Category.MODULES,
 )

@@ -3,9 +3,7 @@
 
 #: modules
 # A container sees the modules of its host.
-for file in /run/systemd/container /run/.containerenv /.dockerenv /dev/.lxc-boot-id; do
-    [ ! -e $file ] || exit 0
-done
+[ -z "${container_type?}" ] || exit 0
 [ -e /proc/modules ] || exit 0
 while read -r line; do printf 'loaded %s\n' "$line"; done </proc/modules
 for file in /etc/modules /etc/modules-load.d/*.conf /usr/lib/modules-load.d/*.conf; do

@@ -7,14 +7,15 @@ import shlex
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import SectionOutput, ShellFile, shell_section
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below, parse_mountinfo
+from blackstart.hoststate.agent.mounts import is_below
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.storage import health
 from blackstart.hoststate.storage.failures import add_failures
 from blackstart.hoststate.subject import Category, Output, Subject
+from blackstart.linux.mounts import is_remote, parse_mountinfo
 from blackstart.model.host_units import mount_unit
-from blackstart.model.mounting import DISK, NETWORK
+from blackstart.model.mounting import DISK
 
 _OTHER_TYPES = re.compile(
     r"zfs|iso9660|udf|tmpfs|autofs|fuse(\.(?!lxcfs|gvfs|portal|snapfuse|fuse-overlayfs).*)?"
@@ -33,7 +34,7 @@ _KEPT_OPTION = re.compile(r"soft|softerr|nolock|(vers|timeo|retrans|sec|uid|gid|
 
 def is_lasting_mount(path: str, kind: str) -> bool:
     """Return whether a mount is one of the owner's, rather than the kernel's or a program's."""
-    is_real = kind in DISK or kind in NETWORK or _OTHER_TYPES.fullmatch(kind)
+    is_real = kind in DISK or is_remote(kind) or _OTHER_TYPES.fullmatch(kind)
     return bool(is_real) and not _MANAGED.fullmatch(path)
 
 
@@ -71,7 +72,7 @@ def _compare_mounts(
 ) -> None:
     old = _follow_boot_environment(comparison, old, new)
     automatic = [path for path, it in new.items() if it.type == "autofs"]
-    remote = [path for path, it in old.items() if NETWORK_FILE_SYSTEMS.fullmatch(it.type)]
+    remote = [path for path, it in old.items() if is_remote(it.type)]
     failed = add_failures(comparison, old, new)
     for path, was in old.items():
         if path in failed:

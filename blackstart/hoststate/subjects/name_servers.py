@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.hoststate.comparison import Comparison
-from blackstart.hoststate.subject import Category, Output, Subject, Trait, lines_with_tag
+from functools import partial
 
-_RESOLVED_STUB = "127.0.0.53"
-_SH = ShellFile(__file__)
+from blackstart.drivers.sections import shell_section
+from blackstart.hoststate.comparison import Comparison
+from blackstart.hoststate.model import UNAVAILABLE
+from blackstart.hoststate.subject import Category, Output, Subject, Trait, Unknown
+from blackstart.linux import resolvers
+
 _FIX = (
     "ls -l /etc/resolv.conf  # test a lookup on the host; if the change is not intended, "
     "set the name servers in the network configuration or the DHCP server"
@@ -15,12 +17,17 @@ _FIX = (
 
 
 def _parse_name_servers(output: Output) -> tuple[str, ...]:
-    """Return the servers in ``resolv.conf``, with systemd-resolved's in place of its stub."""
-    lines = output.lines("name_servers")
-    servers, upstream = lines_with_tag(lines, "host"), lines_with_tag(lines, "resolved")
-    if _RESOLVED_STUB in servers:
-        servers = [*(server for server in servers if server != _RESOLVED_STUB), *upstream]
-    return tuple(dict.fromkeys(servers))
+    """Return the servers in ``resolv.conf``, and those behind a stub.
+
+    dnsmasq's own address is kept, because the states of version 0.5.0 have only that one.
+    """
+    read = partial(resolvers.file_in_output, output.lines("name_servers"))
+    try:
+        servers = resolvers.parse_servers(read(resolvers.RESOLV_CONF))
+        servers += resolvers.upstream_servers(read)
+    except OSError as error:
+        raise Unknown(f"{UNAVAILABLE}{error}") from None
+    return tuple(server for server in dict.fromkeys(servers) if server != resolvers.RESOLVED_STUB)
 
 
 def _compare_name_servers(
@@ -43,7 +50,7 @@ NAME_SERVERS = Subject(
     "name servers",
     _compare_name_servers,
     _parse_name_servers,
-    (shell_section("name_servers", 20, _SH("name_servers"), source="/etc/resolv.conf"),),
+    (shell_section("name_servers", 20, resolvers.SCRIPT, source=resolvers.RESOLV_CONF),),
     category=Category.NETWORK_SETTINGS,
     traits=Trait.SECONDARY,
 )

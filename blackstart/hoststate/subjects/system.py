@@ -17,6 +17,7 @@ from blackstart.hoststate.subject import (
     Trait,
     lines_with_tag,
 )
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.versions import kernel_key
 
 _SH = ShellFile(__file__)
@@ -60,7 +61,13 @@ SYSTEM = Subject(
     "kernel",
     _compare_systems,
     lambda output: _parse_system(output.lines("system")),
-    (builtin_section("system", _SH("system"), source="/proc/sys/kernel, /etc/os-release, /boot"),),
+    (
+        builtin_section(
+            "system",
+            SET_CONTAINER_TYPE + _SH("system"),
+            source="/proc/sys/kernel, /etc/os-release, /boot",
+        ),
+    ),
     category=Category.SYSTEM,
     traits=Trait.SECONDARY,
 )

@@ -7,9 +7,7 @@ read -r value </proc/sys/kernel/hostname && printf 'hostname %s\n' "$value"
 [ ! -r /etc/os-release ] || while read -r value; do
     case $value in PRETTY_NAME=*) printf 'release %s\n' "${value#*=}" ;; esac
 done </etc/os-release
-for file in /run/systemd/container /run/.containerenv /.dockerenv /dev/.lxc-boot-id; do
-    [ ! -e $file ] || echo 'container yes'
-done
+[ -z "${container_type?}" ] || echo 'container yes'
 for file in /boot/vmlinuz-* /boot/vmlinux-* /lib/modules/*/vmlinuz; do
     [ -s "$file" ] || continue
     file=${file#/boot/vmlinu?-}; file=${file#/lib/modules/}

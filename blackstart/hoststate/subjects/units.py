@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import (
@@ -35,6 +35,11 @@ from blackstart.hoststate.subject import (
 )
 from blackstart.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
 from blackstart.hoststate.timer_jobs import add_failed_job
+from blackstart.linux.systemd import (
+    listed_units,
+    parse_blocks,
+    quote_units,
+)
 
 _SH = ShellFile(__file__)
 _PROPERTIES = (
@@ -101,19 +106,6 @@ def _read_clock(manager: Mapping[str, str], units: Sequence[Mapping[str, str]]) 
     return _Clock(now, min(estimates, default=None))
 
 
-def _parse_property_blocks(lines: Lines) -> Iterator[dict[str, str]]:
-    for block in "\n".join(lines).split("\n\n"):
-        if block.strip():
-            yield dict(line.split("=", 1) for line in block.strip().splitlines())
-
-
-def _split_unit_names(text: str) -> tuple[str, ...]:
-    """Split a list of unit names; systemctl quotes the names that contain a backslash."""
-    return tuple(
-        word[1:-1].replace("\\\\", "\\") if word.startswith('"') else word for word in text.split()
-    )
-
-
 def _parse_unit(shown: Mapping[str, str], clock: _Clock) -> Unit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
@@ -122,17 +114,15 @@ def _parse_unit(shown: Mapping[str, str], clock: _Clock) -> Unit:
         sub=shown["SubState"],
         file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
         type=shown.get("Type", ""),
-        aliases=tuple(
-            name for name in _split_unit_names(shown.get("Names", "")) if name != shown["Id"]
-        ),
-        triggers=_split_unit_names(shown.get("Triggers", "")),
-        wanted_by=_split_unit_names(f"{shown.get('WantedBy', '')} {shown.get('RequiredBy', '')}"),
+        aliases=tuple(name for name in listed_units(shown, "Names") if name != shown["Id"]),
+        triggers=listed_units(shown, "Triggers"),
+        wanted_by=listed_units(shown, "WantedBy", "RequiredBy"),
         requires=tuple(
             it
-            for it in _split_unit_names(f"{shown.get('Requires', '')} {shown.get('BindsTo', '')}")
+            for it in listed_units(shown, "Requires", "BindsTo")
             if it.endswith((".service", ".mount")) and it != "-.mount"
         ),
-        listens=shown.get("Listen", "").rpartition(" (")[0],
+        listens=shown.get("Listen", "").split("\n")[-1].rpartition(" (")[0],
         restarts=int(restarts) if restarts.isdecimal() else 0,
         age_s=clock.age_s(shown, "ActiveEnter"),
         ended_s=clock.age_s(shown, "InactiveEnter"),
@@ -156,7 +146,7 @@ def _parse_packages(text: str) -> dict[str, str]:
 
 
 def _parse_units(lines: Lines) -> Units:
-    manager, *shown = _parse_property_blocks(lines)
+    manager, *shown = parse_blocks(lines)
     if not shown:
         raise Unknown("systemd lists no units")
     clock, state = _read_clock(manager, shown), manager["SystemState"]
@@ -336,7 +326,8 @@ def _add_inactive_unit(
     is_final, is_preventive = ended_s is not None and name.endswith(".service"), True
     if file == "static" and was.local and not was.wanted_by:
         text = f"{name} no longer runs: its unit file has no [Install] section"
-        fix = f"systemctl add-wants multi-user.target {quoted} && systemctl start {quoted}"
+        fix = f"systemctl add-wants {quote_units('multi-user.target', name)}"
+        fix += f" && systemctl start {quote_units(name)}"
     elif file in ("disabled", "masked"):
         text, is_final = f"{name} no longer runs: its unit file is {file}", True
         fix = f"systemctl {'unmask' if file == 'masked' else 'enable --now'} -- {quoted}"
@@ -411,7 +402,7 @@ def _check_unit_health(
         comparison.add_missing(
             "units",
             f"{name} is active but never fires: it needs a first trigger, such as OnBootSec=",
-            f"systemctl edit {shlex.quote(name)}",
+            f"systemctl edit {quote_units(name)}",
             name,
         )
     elif _is_looping(unit, earlier, span_s):

@@ -7,6 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address
 
 from blackstart.hoststate.model import HostState
+from blackstart.linux.systemd import (
+    listed_units,
+    parse_blocks,
+)
 from blackstart.twin.blame.decision import (
     Need,
     Ruling,
@@ -19,7 +23,7 @@ from blackstart.twin.loss import NO_NETWORK, Loss
 
 HARDWARE_NAMES = ("/dev/disk/by-id/", "/dev/disk/by-path/")
 """The names of a disk that come from its hardware, and so may differ in a twin."""
-_DEPENDENCIES = ("Requires=", "Requisite=", "BindsTo=")
+_DEPENDENCIES = ("Requires", "Requisite", "BindsTo")
 _WIRELESS = re.compile(r"/sys/subsystem/(bluetooth/|net/devices/(wl|ww|can)).*")
 _CONDITION = re.compile(r"Condition(\w+)=[|!]*(.*)")
 _PROPERTIES_OF_A_MACHINE = ("Virtualization", "Security", "ACPower", "Firmware", "CPUFeature")
@@ -27,8 +31,7 @@ _PROPERTIES_OF_A_MACHINE = ("Virtualization", "Security", "ACPower", "Firmware",
 
 def required_units(lines: Iterable[str]) -> set[str]:
     """Return the units that one requires, given the output of ``systemctl show``."""
-    listed = (line.partition("=")[2] for line in lines if line.startswith(_DEPENDENCIES))
-    return {name.strip('"').replace("\\\\", "\\") for text in listed for name in text.split()}
+    return {name for unit in parse_blocks(lines) for name in listed_units(unit, *_DEPENDENCIES)}
 
 
 def _ruling(needs: Iterable[Need]) -> Ruling:

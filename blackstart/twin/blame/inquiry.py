@@ -11,8 +11,8 @@ from operator import or_
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS
 from blackstart.hoststate.model import HostState
+from blackstart.linux.mounts import is_remote, unescape
 from blackstart.twin.blame import decision
 from blackstart.twin.blame.decision import Case, Ruling, Surroundings
 from blackstart.twin.blame.experiment import LIMIT_S, Experiment, Run, Subject
@@ -61,7 +61,7 @@ class Inquiry:
         present = hardware_devices(lines)
         # The type of the mount that is on top at each path.
         types = {
-            re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), path): kind
+            unescape(path): kind
             for kind, _, path in (it.partition(" ") for it in with_prefix("mount", lines))
         }
         mounts = self.before.mounts.value or {}
@@ -81,7 +81,7 @@ class Inquiry:
             mounts={
                 path: server_of(mounts[path])
                 for path in remote_mounts(self.before)
-                if not NETWORK_FILE_SYSTEMS.fullmatch(types.get(path, ""))
+                if not is_remote(types.get(path, ""))
             },
         )
         # Writing below an automount point would wait for its server.

@@ -9,12 +9,13 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, is_below
+from blackstart.hoststate.agent.mounts import is_below
 from blackstart.hoststate.behaviour.blame import question_of
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState, Mount
 from blackstart.hoststate.subjects.answers import BAD_GATEWAY, MISSING_CONTENT, SERVER_ERROR
+from blackstart.linux.mounts import is_remote
 from blackstart.twin.host import Host
 from blackstart.twin.loss import (
     CONTAINERS,
@@ -46,7 +47,7 @@ _LOOPBACK_PORT = re.compile(r"(localhost|127\.[\d.]+|\[::1\])?:\d")
 def remote_mounts(state: HostState) -> list[str]:
     """Return the mount points whose file system is on another machine."""
     mounts = (state.mounts.value or {}).items()
-    return [path for path, mount in mounts if NETWORK_FILE_SYSTEMS.fullmatch(mount.type)]
+    return [path for path, mount in mounts if is_remote(mount.type)]
 
 
 def lack_of_problem(

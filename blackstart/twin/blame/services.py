@@ -16,6 +16,9 @@ from blackstart.drivers import sections
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState
+from blackstart.linux.systemd import (
+    parse_blocks,
+)
 from blackstart.twin.blame.lacks import servers_behind, upstream_sockets
 
 SH = sections.ShellFile(__file__)
@@ -153,8 +156,8 @@ def parse_statuses(
             if group[0].manager != "systemd":
                 found[group[0]] = _container(json.loads(lines[1]), int(lines[0].split()[1]))
                 continue
-            for service, block in zip(group, "\n".join(lines).split("\n\n"), strict=True):
-                found[service] = _unit(service, block.splitlines())
+            for service, block in zip(group, parse_blocks(lines), strict=True):
+                found[service] = _unit(service, block)
     return found
 
 
@@ -166,8 +169,7 @@ def _batches(services: Iterable[Service]) -> dict[str, list[Service]]:
     return {f"status{number}": group for number, group in enumerate(groups.values())}
 
 
-def _unit(service: Service, lines: Sequence[str]) -> Status:
-    shown = dict(line.split("=", 1) for line in lines if "=" in line)
+def _unit(service: Service, shown: Mapping[str, str]) -> Status:
     began = int(shown["InactiveExitTimestampMonotonic"])
     ended = int(shown.get("ExecMainExitTimestampMonotonic", 0))
     is_waiting = shown["SubState"].startswith("auto-restart")
@@ -187,7 +189,7 @@ def _unit(service: Service, lines: Sequence[str]) -> Status:
         lifetime_s=max(ended - began, 0) / 1e6 if is_waiting or is_stopped else None,
         result="illegal instruction" if is_illegal else shown.get("Result", ""),
         cgroup="" if service.user else f"{slices}/{shown['Id']}",
-        commands="\n".join(it for it in lines if it.partition("=")[0] in _COMMANDS),
+        commands="\n".join(f"{name}={shown[name]}" for name in _COMMANDS if name in shown),
     )
 
 

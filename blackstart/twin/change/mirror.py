@@ -12,7 +12,6 @@ from __future__ import annotations
 import ctypes
 import os
 import platform
-import re
 import stat
 import struct
 import tempfile
@@ -20,6 +19,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
+from blackstart.linux.mounts import parse_mounts
 from blackstart.twin.site.sandbox_launcher import MS_BIND, MS_PRIVATE, MS_REC, check, libc, mount
 
 PRIVATE = Path("/dev/shm")  # noqa: S108 - a new tmpfs, both before and after the root is replaced
@@ -75,10 +75,10 @@ class _Mirror:
 
     def __init__(self, needed: Collection[Path]) -> None:
         self._needed = needed
-        rows = [line.split() for line in Path("/proc/self/mounts").read_bytes().splitlines()]
-        types = {Path(_unescape(row[1])): row[2] for row in rows}
+        table = os.fsdecode(Path("/proc/self/mounts").read_bytes())
+        types = {Path(entry.path): entry.type for entry in parse_mounts(table.split("\n"))}
         self._parents = {parent for point in types for parent in point.parents}
-        self._skipped = {*_NOT_MIRRORED, *(it for it in types if types[it] == b"autofs")}
+        self._skipped = {*_NOT_MIRRORED, *(it for it in types if types[it] == "autofs")}
 
     def add(self, directory: Path) -> None:
         """Mirror a directory. In a user namespace, an overlay cannot span a mount point."""
@@ -112,10 +112,6 @@ class _Mirror:
                 elif stat.S_ISREG(mode):
                     _bind(source, target)
                     _make_read_only(target)
-
-
-def _unescape(field: bytes) -> str:
-    return os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda it: bytes([int(it[1], 8)]), field))
 
 
 def _mount_overlay(directory: Path) -> None:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from blackstart.drivers.sudo import PASSWORDS
 from blackstart.errors import Refusal, Unproven
+from blackstart.linux.virtualisation import DOCKER_MARKER, PODMAN_MARKER
 from blackstart.pace import paced
 from blackstart.twin.change import launcher, relay
 
@@ -125,7 +126,7 @@ def _not_isolated(error: str) -> Unproven:
 
 
 def _remedy() -> str:
-    markers = (Path("/.dockerenv"), Path("/run/.containerenv"))
+    markers = (Path(DOCKER_MARKER), Path(PODMAN_MARKER))
     if "container" in os.environ or any(it.exists() for it in markers):
         options = []
         if "Seccomp:\t2" in _read("/proc/self/status"):

@@ -73,7 +73,8 @@ def _restart_on_exit(topology: Topology, unit: str) -> Fix:
 
 def _restart_once_ready(topology: Topology, consumer: str, provider: str) -> Fix:
     name = f"restart-{_slug(consumer)}-after-{_slug(provider)}.service"
-    command = "systemctl --no-block restart " + consumer.replace("\\", "\\\\")
+    separator = "-- " if consumer.startswith("-") else ""
+    command = f"systemctl --no-block restart {separator}" + consumer.replace("\\", "\\\\")
     if consumer in topology.containers:
         command = f"docker restart {topology.containers[consumer]}"
     lines = _wait(topology, consumer, provider, topology.managers.get(consumer, consumer))

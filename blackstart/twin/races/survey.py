@@ -9,7 +9,6 @@ from functools import cached_property
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS
 from blackstart.hoststate.behaviour.blame import peers_of
 from blackstart.hoststate.behaviour.connections import is_remote
 from blackstart.hoststate.behaviour.model import Service
@@ -18,6 +17,7 @@ from blackstart.hoststate.startup import dependencies
 from blackstart.hoststate.startup.ordering import Ordering, read_ordering
 from blackstart.hoststate.subjects.owners import may_be_stopped
 from blackstart.hoststate.subjects.units import should_stay_active
+from blackstart.linux.mounts import is_remote as is_remote_type
 from blackstart.model.host_units import mount_unit
 from blackstart.model.races import NETWORK, Dependency, Use
 from blackstart.twin.races.fixes import ONLINE, address_test, waiting_unit
@@ -250,7 +250,7 @@ class Survey:
             if peers := sorted({f"{peer.address} port {peer.port}" for peer in remote}):
                 yield f"{name} with providers on other machines ({', '.join(peers[:3])})"
         for point, mount in (self.state.mounts.value or {}).items():
-            if NETWORK_FILE_SYSTEMS.fullmatch(mount.type):
+            if is_remote_type(mount.type):
                 yield f"{point} (on another machine)"
         yield from (f"{name} (does not run in the twin)" for name in sorted(self.lost))
         yield from (f"{name} (cannot be held back)" for name in sorted({*unheld} - {*self.lost}))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -19,9 +18,10 @@ from blackstart.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import READ_S
 from blackstart.hoststate.readers import reader_for
+from blackstart.hoststate.subject import lines_with_tag
+from blackstart.linux.mounts import option_values, parse_mountinfo
 from blackstart.model.guest_ids import find_declared_guest
 from blackstart.model.guest_tools import TOOLS
-from blackstart.model.host_storage import unescape
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
 from blackstart.twin.blame.lacks import remote_mounts
@@ -145,11 +145,9 @@ def _read_system(inventory: Inventory, runner: CommandRunner, name: str) -> Orig
     state = reader_for(inventory, runner, name).read_baseline()
     answers = sections.run(runner, name, _EXTRAS, timeout_s=sections.max_duration_s(_EXTRAS))
     lines, servers = answers["extras"].output(), {}
-    for line in lines:
-        if match := re.fullmatch(r"mount (\S+) (\S+)", line):
-            path = unescape(match[2])
-            with suppress(ValueError):
-                servers[path] = ip_address(match[1])
+    for mount in parse_mountinfo(lines_with_tag(lines, "mount")):
+        with suppress(ValueError):
+            servers[mount.path] = ip_address(option_values(mount.options).get("addr", ""))
     usage = read_usage(runner, name, remote_mounts(state))
     return Original(state, "kvm" in lines, "leased" in lines, servers, usage=usage)
 

@@ -3,5 +3,4 @@
 #: extras
 [ ! -e /dev/kvm ] || echo kvm
 [ -z "$(ip -o -4 address show dynamic 2>/dev/null)" ] || echo leased
-sed -n 's/^[^ ]* [^ ]* [^ ]* [^ ]* \([^ ]*\) .* - .*[ ,]addr=\([^,]*\).*/mount \2 \1/p' \
-    /proc/1/mountinfo
+sed -n '/[ ,]addr=/s/^/mount /p' /proc/1/mountinfo

@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.errors import Found
-from blackstart.hoststate.behaviour.model import Behaviour, OpenFile, Service
+from blackstart.hoststate.behaviour.model import Behaviour, OpenFile, Program, Service
 from blackstart.hoststate.kubernetes.model import Edit
 from blackstart.hoststate.kubernetes.views import describe_single_replicas, describe_unread_pods
 from blackstart.hoststate.model import DatabaseServer, HostState
@@ -20,14 +20,17 @@ MOUNTED = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
 SETTING = {"env": [{"valueFrom": {"configMapKeyRef": {"name": "settings", "key": "b"}}}]}
 
 
-def node_state(*, writes="", is_database=False, images=(), names=None, edits=(), **pod):
+def node_state(
+    *, writes="", program="wiki", is_database=False, images=(), names=None, edits=(), **pod
+):
     cluster = Cluster()
     cluster.deploy("wiki", **pod)
     cluster.add("configmaps", "settings", data={"a": "1"})
     cluster.add("persistentvolumeclaims", "data")
     cluster.objects["nodes"]["home"]["status"]["images"] = [{"names": [own]} for own in images]
     host = cluster.read(names=names)
-    service = Service(start=0, files={writes: OpenFile(mode="append")} if writes else {})
+    files = {writes: OpenFile(mode="append")} if writes else {}
+    service = Service(start=0, files=files, processes={program: Program(id=1)})
     parts = state(
         behaviour=Behaviour(services={OWNER: service}, now=0),
         databases={"a": DatabaseServer(owner=OWNER, engine="Redis")} if is_database else {},
@@ -66,6 +69,10 @@ RED = [
     ("pods_start_without_a_registry", {"images": ["lan/mediawiki:1"]}, "its node lacks it"),
     ("pods_have_a_controller", {"owner": ""}, "a drain or an eviction ends it"),
     ("pods_keep_their_databases", {"writes": "/db/a.aof", "is_database": True}, "database in /db"),
+    *(
+        ("pods_keep_their_databases", {"writes": "/db/a", "program": program}, "database in /db")
+        for program in ("mongod", "influxd", "etcd")
+    ),
     ("pods_keep_their_files", {"writes": "/app/wiki.sqlite"}, "keeps files in /app"),
     (
         "k3s_keeps_edits",
@@ -90,6 +97,7 @@ def test_drift_is_reported_by_its_check_alone(check, drift, text):
     [
         {"container": MOUNTED, "volumes": [CLAIM], "writes": "/data/a.aof", "is_database": True},
         {"container": MOUNTED, "volumes": [{"name": "data", "emptyDir": {}}], "writes": "/data/a"},
+        {"container": MOUNTED, "volumes": [CLAIM], "writes": "/data/a.wt", "program": "mongod"},
         {"writes": "/app/logs/server.txt"},
         {"container": {"envFrom": [{"secretRef": {"name": "gone", "optional": True}}]}},
         {"images": ["mirror.lan/library/wiki:1"]},

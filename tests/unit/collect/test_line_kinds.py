@@ -72,7 +72,7 @@ FROM_PROGRAMS = {
     "upgrades/job_log.py": {"apt log": "dpkg", "sed": "file"},
     "twin/blame/experiment.py": {"observer.pl": "end watching"},
     "twin/change/runs.py": {"the poll script of a twin's jobs": "ended lost"},
-    "twin/host.py": {"/etc/resolv.conf": "nameserver", "lsblk": "nvme"},
+    "twin/host.py": {"lsblk": "nvme"},
     "upgrades/collect_guest.py": {"dpkg-query": _DPKG_STATES, "docker compose config": "services"},
     "upgrades/package_plan.py": {
         "dpkg-query -S": "diversion local",

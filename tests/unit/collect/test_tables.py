@@ -8,8 +8,9 @@ import pytest
 
 from blackstart.collect.host.ifupdown import MAIN, read_interfaces
 from blackstart.collect.host.mounts import read_crypttab, read_fstab, read_mounted
-from blackstart.collect.host.names import STUB, read_hosts, read_resolvers
+from blackstart.collect.host.names import read_hosts, read_resolvers
 from blackstart.collect.host.subject import IncompleteFile, Rows, read_files
+from blackstart.linux.resolvers import RESOLV_CONF
 from blackstart.model.host_boot import FstabLine
 
 NASTY = Path(__file__).parent / "fstab-nasty.txt"
@@ -84,7 +85,7 @@ def test_hosts_and_resolvers() -> None:
         (5, "192.0.2.1", ("a", "a.lab")),
     ]
     assert read_resolvers(
-        {STUB: rows("nameserver 192.0.2.1\n;nameserver 192.0.2.2\nnameserver\n")}
+        {RESOLV_CONF: rows("nameserver 192.0.2.1\n;nameserver 192.0.2.2\nnameserver\n")}
     ) == ("192.0.2.1",)
 
 

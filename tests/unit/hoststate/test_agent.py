@@ -18,13 +18,14 @@ from blackstart.hoststate.agent.databases import _read_mysql_files
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
 from blackstart.hoststate.agent.listeners import _zone_records, questions_for, read_web_server
-from blackstart.hoststate.agent.mounts import parse_mountinfo, resolve
+from blackstart.hoststate.agent.mounts import resolve
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.walk import MOST_ENTRIES, count_files
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Exchange, Question, ServiceReply
 from blackstart.hoststate.outside import Outside
+from blackstart.linux.mounts import parse_mountinfo
 from tests.unit.hoststate.states import state
 
 

@@ -4,15 +4,22 @@ import pytest
 
 from blackstart.hoststate.agent import crontabs, deferred
 from blackstart.hoststate.agent.disks import Disks
-from blackstart.hoststate.agent.mounts import Mount as MountedAt
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.model import DeferredJob, Mount, Unit, Units
 from blackstart.hoststate.subjects.units import _Clock, _parse_unit
+from blackstart.linux.mounts import Mount as MountedAt
+from blackstart.linux.systemd import (
+    parse_properties,
+)
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import case, lost, table, warning
 
 AWAKE = Disks({}, [])
+
+
+def job_of(text):
+    return deferred.job_of_unit(parse_properties(text.splitlines()))
 
 
 def shown(kind, line, ignore="no"):
@@ -55,14 +62,14 @@ def test_scheduled_unit_dependencies_are_its_first_executable_and_required_envir
     text = shown("ExecStart", "/run/generated") + shown("ExecStartPre", "/opt/generate")
     text += "EnvironmentFiles=/run/secret (ignore_errors=no)\n"
     text += "EnvironmentFiles=/etc/optional (ignore_errors=yes)\n"
-    assert deferred.job_of_unit(text).needs == {"/opt/generate": "program", "/run/secret": "file"}
-    assert deferred.job_of_unit(shown("ExecStart", "/opt/a", ignore="yes")).needs == {}
+    assert job_of(text).needs == {"/opt/generate": "program", "/run/secret": "file"}
+    assert job_of(shown("ExecStart", "/opt/a", ignore="yes")).needs == {}
 
 
 def test_working_directory_is_a_job_prerequisite_unless_optional_or_created_by_systemd():
-    assert deferred.job_of_unit("WorkingDirectory=/opt/a\n").needs == {"/opt/a": "directory"}
-    assert deferred.job_of_unit("WorkingDirectory=!/opt/a\n").needs == {}
-    assert deferred.job_of_unit("WorkingDirectory=/run/a\nRuntimeDirectory=a\n").needs == {}
+    assert job_of("WorkingDirectory=/opt/a\n").needs == {"/opt/a": "directory"}
+    assert job_of("WorkingDirectory=!/opt/a\n").needs == {}
+    assert job_of("WorkingDirectory=/run/a\nRuntimeDirectory=a\n").needs == {}
 
 
 @pytest.mark.parametrize(
@@ -79,7 +86,7 @@ def test_scheduled_unit_is_reported_as_unable_to_start_if_its_user_account_is_mi
     text, obstacles, tmp_path, monkeypatch
 ):
     monkeypatch.setattr(crontabs, "NSSWITCH", f"{tmp_path}/absent")
-    assert len(deferred.job_of_unit(text).obstacles) == obstacles
+    assert len(job_of(text).obstacles) == obstacles
 
 
 @pytest.mark.parametrize(

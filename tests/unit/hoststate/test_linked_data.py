@@ -8,10 +8,10 @@ import pytest
 from blackstart.hoststate.agent import data
 from blackstart.hoststate.agent.directories import _linked_paths, used_paths, volume_paths
 from blackstart.hoststate.agent.disks import Disks
-from blackstart.hoststate.agent.mounts import parse_mountinfo
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Directory
+from blackstart.linux.mounts import parse_mountinfo
 from tests.unit.hoststate.states import state, volume
 
 

@@ -7,12 +7,12 @@ import pytest
 from blackstart.drivers.sections import SectionOutput
 from blackstart.hoststate.agent import pools
 from blackstart.hoststate.agent.disks import Disks, is_asleep
-from blackstart.hoststate.agent.mounts import NETWORK_FILE_SYSTEMS, parse_mountinfo
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Unit, Units
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS as MOUNTS_SUBJECT
-from blackstart.model.mounting import DISK, NETWORK
+from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
+from blackstart.model.mounting import DISK
 from tests.unit.hoststate.states import state
 
 ZPOOL = """#!/bin/sh
@@ -91,14 +91,14 @@ def test_usb_hard_disk_is_treated_as_possibly_sleeping_but_a_flash_drive_is_not(
     assert is_asleep(str(disk)) is expected
 
 
-@pytest.mark.parametrize("kind", sorted(DISK | NETWORK))
+@pytest.mark.parametrize("kind", sorted(DISK | NETWORK_TYPES))
 def test_missing_mount_is_reported_for_every_known_file_system_type(kind):
     before = state(mounts=parse_mount(f"1 0 0:9 / /data rw - {kind} source rw"))
     assert [loss.subject for loss in compare(before, state(mounts={})).lost] == ["/data"]
 
 
-def test_network_file_system_regex_matches_every_known_network_file_system_type():
-    assert [kind for kind in NETWORK if not NETWORK_FILE_SYSTEMS.fullmatch(kind)] == []
+def test_every_network_file_system_is_remote():
+    assert [kind for kind in NETWORK_TYPES if not is_remote(kind)] == []
 
 
 def test_mount_type_that_an_earlier_version_did_not_record_is_not_reported_as_new():

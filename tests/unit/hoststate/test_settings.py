@@ -4,8 +4,8 @@ import pytest
 
 from blackstart.hoststate.agent import settings
 from blackstart.hoststate.agent.disks import Disks
-from blackstart.hoststate.agent.mounts import parse_mountinfo
 from blackstart.hoststate.agent.processes import Process
+from blackstart.linux.mounts import parse_mountinfo
 
 FOLDERS = """<configuration>
 <folder id="a" label="Letters" path="~/In &amp; Out/"></folder>

@@ -8,9 +8,9 @@ from contextlib import ExitStack
 import pytest
 
 from blackstart.hoststate.agent.directories import volume_paths
-from blackstart.hoststate.agent.mounts import parse_mountinfo
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Directory, HostState, Mount
+from blackstart.linux.mounts import parse_mountinfo
 from blackstart.model.observed import Observed
 
 RESTART = "docker restart player"

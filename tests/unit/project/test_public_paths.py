@@ -35,6 +35,18 @@ def test_a_public_module_has_its_released_names(path: str) -> None:
     assert [name for name in PUBLIC[path] if not hasattr(module, name)] == []
 
 
+@pytest.mark.filterwarnings("ignore:blackstart.* is deprecated")
+def test_checking_keeps_the_undocumented_names_of_released_versions() -> None:
+    released = """
+        Any Cause Finding FindingKind Found GuestFacts HostBootFacts HostBoots HostView Inventory
+        Iterable Judged K3sFacts LONGEST_S Located MaasFacts Mapping NoReturn Observed SiteFacts T
+        TypeVar Unproven Waived address_book cache_last_call command_line evaluate_address_book
+        format_duration known pytest raise_unless_accepted shared_cause
+    """
+    checking = import_module("blackstart.checking")
+    assert [name for name in released.split() if not hasattr(checking, name)] == []
+
+
 @pytest.mark.parametrize(("old", "new"), [pair for pair in moved_modules().items() if pair[1]])
 def test_an_old_path_yields_the_moved_module(old: str, new: str) -> None:
     assert import_module(old) is import_module(new)

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from blackstart.hoststate.kubernetes.probe.api import read_file
+from blackstart.linux.mounts import may_hang, parse_mounts
 
 _KUBELETS = re.compile(r"k3s(-server|-agent)?|kubelet|kubelite|k0s|rke2")
 _TUNNELS = re.compile(r"flannel[.-].*|vxlan\.calico|tunl0|cilium_(vxlan|geneve|wg0)|tun-.*")
@@ -19,7 +20,6 @@ _SETTINGS = (
     "/var/snap/microk8s/current/args/kubelet",
 )
 _NAME_SETTING = re.compile(r"(?im)^[^#\n]*(node[-_]name|hostname-override|with-node-id)")
-_MAY_HANG = re.compile(r"nfs4?|cifs|smb3|ceph|9p|autofs|fuse.*")
 LOG_BYTES = 4096
 
 
@@ -96,8 +96,7 @@ def last_log_lines(directory: str) -> list[str]:
 
 def is_missing(path: str) -> bool:
     """Return whether a path is known not to exist. One on a network mount is not read."""
-    for line in read_file("/proc/self/mounts").splitlines():
-        _, point, kind = line.split()[:3]
-        if _MAY_HANG.fullmatch(kind) and f"{path}/".startswith(f"{point}/"):
+    for mount in parse_mounts(read_file("/proc/self/mounts").split("\n")):
+        if may_hang(mount.type) and f"{path}/".startswith(f"{mount.path}/"):
             return False
     return not os.geteuid() and not os.path.exists(path)

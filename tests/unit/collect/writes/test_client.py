@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.collect.writes import client
 from blackstart.collect.writes.contents import identify
-from blackstart.hoststate.agent.mounts import parse_mountinfo
+from blackstart.linux.mounts import parse_mountinfo
 
 
 def open_files(directory: Path, header_s: float = 30) -> dict[str, tuple[str, str | None]]:

@@ -17,8 +17,8 @@ from blackstart.hoststate.agent.behaviour_evidence import Files
 from blackstart.hoststate.agent.behaviour_logs import read_journal, read_log_file
 from blackstart.hoststate.agent.behaviour_processes import Holder, _covers, generalise
 from blackstart.hoststate.agent.disks import Disks
-from blackstart.hoststate.agent.mounts import Mount
 from blackstart.hoststate.agent.processes import Process
+from blackstart.linux.mounts import Mount
 
 CLIENT = """
 import socket, sys
