@@ -21,6 +21,8 @@ COVERAGE = 0.9
 """The share of recovery times that forecast intervals are meant to contain."""
 WIDE_S, WIDE_RATIO = 600.0, 5.0
 """An interval is useless if it exceeds both this width and this ratio of its ends."""
+PLAN_S, PLAN_RATIO = 60.0, 5.0
+"""An interval that exceeds both this width and this ratio is stored, but not printed."""
 STEP = "forecast"
 """The name of the drill journal step whose data is the ``Forecast``."""
 
@@ -68,8 +70,13 @@ class Interval(Record):
 
     @property
     def is_too_wide(self) -> bool:
-        """Return whether the interval is too wide to be worth showing or scoring."""
+        """Return whether the interval is too wide to be worth storing or scoring."""
         return self.width_s > WIDE_S and self.upper_s > WIDE_RATIO * self.lower_s
+
+    @property
+    def is_plannable(self) -> bool:
+        """Return whether the interval is narrow enough to plan an outage with."""
+        return self.width_s <= PLAN_S or self.upper_s <= PLAN_RATIO * self.lower_s
 
     def __str__(self) -> str:
         lower, upper = format_duration(self.lower_s), format_duration(self.upper_s)

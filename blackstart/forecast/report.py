@@ -35,16 +35,21 @@ _BASES = {
 
 
 def _printable_forecast(expectation: Expectation) -> Forecast | None:
-    """Return the forecast without the intervals that rest on typical values; the JSON has them."""
+    """Return the forecast without estimates and very wide intervals; the JSON has them."""
     if expectation.forecast is None:
         return None
-    returns = tuple(
-        item.model_copy(update={"back": None, "gone": None})
-        if item.basis is Basis.ESTIMATE
-        else item
-        for item in expectation.forecast.returns
-    )
+    returns = tuple(map(_printable_return, expectation.forecast.returns))
     return expectation.forecast.model_copy(update={"returns": returns})
+
+
+def _printable_return(item: Return) -> Return:
+    if item.basis is Basis.ESTIMATE:
+        return item.model_copy(update={"back": None, "gone": None})
+    if item.back is not None and not item.back.is_plannable:
+        return item.model_copy(update={"back": None, "gone": None, "too_wide": True})
+    if item.gone is not None and not item.gone.is_plannable:
+        return item.model_copy(update={"gone": None})
+    return item
 
 
 def has_interval(expectation: Expectation) -> bool:
@@ -106,6 +111,7 @@ def _format_recovery(item: Return) -> str:
 
 def format_subject_forecast(item: Return) -> str:
     """Describe when one subject goes down and recovers, and the source of that forecast."""
+    item = _printable_return(item)
     if item.basis is Basis.ESTIMATE:
         return f"{item.subject}: recovery time {NOT_MEASURED} (known so far: {item.source})"
     if item.back is not None:
@@ -232,13 +238,13 @@ def notes(expectation: Expectation) -> list[str]:
 
 
 def measured_score(score: Score | None) -> Score | None:
-    """Return a score in which estimates count as no forecast; ``None`` if nothing else is scored.
+    """Return the score of the intervals that are printed; ``None`` if none of those is scored.
 
-    An estimate's interval is so wide that a time within it shows nothing.
+    The others are so wide that a time within them shows nothing.
     """
     returns = tuple(
-        item.model_copy(update={"outcome": Outcome.NO_FORECAST, "expected": None})
-        if item.basis is Basis.ESTIMATE
+        item.model_copy(update={"outcome": Outcome.NO_FORECAST, "expected": None, "width": None})
+        if item.basis is Basis.ESTIMATE or (item.expected and not item.expected.is_plannable)
         else item
         for item in (score.returns if score else ())
     )

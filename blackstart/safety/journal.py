@@ -207,9 +207,12 @@ def read_site_kind(path: Path) -> SiteKind:
         return SiteKind.REAL
     try:
         with path.open("rb") as file:
-            first = _parse_entry(file.readline().removesuffix(b"\n"), GENESIS)
+            line = file.readline().removesuffix(b"\n")
     except OSError:
         return SiteKind.REAL
+    if SIMULATED.encode() not in line and TWIN_OF.encode() not in line:  # saves parsing it
+        return SiteKind.REAL
+    first = _parse_entry(line, GENESIS)
     return SiteKind.REAL if first is None else site_kind_in(first.data)
 
 
@@ -221,10 +224,10 @@ def journals(root: Path, kind: SiteKind = SiteKind.REAL) -> Iterator[Path]:
     ``JournalError``.
     """
     try:
-        drills = sorted(root.iterdir())
+        drills = sorted(root.iterdir(), key=lambda drill: drill.name)
     except FileNotFoundError:
         return iter(())
     except OSError as error:
         raise JournalError(f"cannot list the journals in {root}: {error.strerror}") from error
-    found = (drill / FILE_NAME for drill in drills if os.path.lexists(drill / FILE_NAME))
+    found = filter(os.path.lexists, (drill / FILE_NAME for drill in drills))
     return (journal for journal in found if read_site_kind(journal) is kind)

@@ -19,7 +19,8 @@ from pydantic import ValidationError
 from blackstart.errors import JournalError
 from blackstart.faults.base import PLAN, FaultPlan
 from blackstart.model.fault_table import faults
-from blackstart.safety.journal import BY_HAND, Reading, journals, read
+from blackstart.safety.drill_cache import DrillCache
+from blackstart.safety.journal import BY_HAND, FILE_NAME, Reading, journals, read
 from blackstart.safety.open_drills import (
     read_open_drills,
     sites_with_open_drills,
@@ -84,7 +85,8 @@ def find_open_faults(
     on_list = {os.path.realpath(entry.journal): entry for entry in entries}
     looked: dict[Path, int | None] = {}
     try:
-        looked.update(dict.fromkeys(journals(drills)))
+        closed = _CLOSED.read(journal.parent for journal in journals(drills))
+        looked = {path / FILE_NAME: None for path in closed if closed[path] is not True}
     except JournalError as error:
         unread.append(error)
     for whole in on_list.keys() - set(map(os.path.realpath, looked)):
@@ -101,6 +103,16 @@ def find_open_faults(
         except JournalError as error:
             unread.append(error)
     return Survey(tuple(found), tuple(unread))
+
+
+def _has_no_open_fault(directory: Path) -> bool:
+    reading = read(directory / FILE_NAME)
+    with suppress(TypeError):  # written by another version
+        return "site" in reading.of("drill.begin")[0].data and not open_plans_in(reading)
+    return False
+
+
+_CLOSED = DrillCache("closed", bool, _has_no_open_fault)
 
 
 def open_faults_of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, Survey]:

@@ -150,6 +150,15 @@ def read_directory(directory: Path) -> Recorded:
     )
 
 
+def read_subjects(directory: Path) -> tuple[Subject, ...]:
+    """Read only the subjects that a drill probed; none if its journal is unreadable."""
+    try:
+        begin = read(directory / FILE_NAME).entries[0]
+        return _SUBJECTS.validate_python(begin.data.get("subjects", []))
+    except (JournalError, IndexError, ValidationError):
+        return ()
+
+
 @lru_cache(maxsize=1)
 def _parse_series(content: bytes) -> tuple[Series, ...]:
     """Parse ``samples.json``. Cached, because every report of a drill reads the same large file."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -23,6 +24,7 @@ from blackstart.reports.drill.directory import FACTS_BEFORE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, Summary
 from blackstart.safety import journal
+from blackstart.safety.drill_cache import DrillCache
 
 BOOTS = (COLD_START, "power-cut", "hard-reset", "reboot")
 LAST_STOPS = 3
@@ -45,20 +47,54 @@ class Comeback(Record):
     back_s: dict[str, float]
 
 
+class _Measurements(Record):
+    """What the functions below need of every real drill; ``series`` identifies its repetitions."""
+
+    site: str
+    fault: str
+    series: tuple[str, tuple[str, ...], str]
+    is_effective: bool
+    recovery: Comeback | None
+    stops: dict[str, Observed[float]]
+
+
+def _read_measurements(directory: Path) -> _Measurements:
+    summary = Summary.model_validate_json((directory / FILE_NAME).read_bytes())
+    hung = next((item.reason for item in summary.invariants if item.name == Reason.NOT_OFF), None)
+    stops = {}
+    if summary.kind is SiteKind.REAL and (summary.stop_s is not None or hung is not None):
+        source = f"drill {summary.id}"
+        stops[summary.targets[0]] = Observed[float](value=summary.stop_s, source=source, error=hung)
+    return _Measurements(
+        site=summary.site,
+        fault=summary.fault,
+        series=(summary.scenario, summary.targets, summary.strength.describe()),
+        is_effective=is_effective_real_drill(summary),
+        recovery=recovery_times_of(summary, directory),
+        stops=stops,
+    )
+
+
+_MEASUREMENTS = DrillCache("measurements", _Measurements, _read_measurements)
+
+
+def _newest_first(site: str, drills: Path) -> dict[Path, _Measurements]:
+    """Return a site's readable real drills by directory; none if they cannot be listed."""
+    with suppress(JournalError):
+        stored = _MEASUREMENTS.readable(file.parent for file in journal.journals(drills))
+        return {path: drill for path, drill in reversed(stored.items()) if drill.site == site}
+    return {}
+
+
 def boot_recovery_history(site: str, drills: Path) -> tuple[Comeback, ...]:
     """Return the recovery times from every complete drill that booted machines of this site.
 
     Cold starts come first, then power cuts, then reboots, each newest first. Unreadable drills are
     skipped.
     """
-    found: list[tuple[int, Comeback]] = []
-    for file in _summary_files_newest_first(drills):
-        summary = _read_summary(file)
-        if summary is not None and summary.site == site and summary.fault in BOOTS:
-            comeback = recovery_times_of(summary, file.parent)
-            if comeback is not None:
-                found.append((BOOTS.index(summary.fault), comeback))
-    return tuple(item for _, item in sorted(found, key=lambda item: item[0]))
+    boots = [drill for drill in _newest_first(site, drills).values() if drill.fault in BOOTS]
+    boots.sort(key=lambda drill: BOOTS.index(drill.fault))
+    return tuple(drill.recovery for drill in boots if drill.recovery is not None)
 
 
 def recovery_times_of(summary: Summary, directory: Path) -> Comeback | None:
@@ -101,14 +137,14 @@ def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[
     ``before`` limits them to those whose id sorts before it, for replaying past forecasts.
     """
     found: list[PastDrill] = []
-    kinds: dict[tuple[str, tuple[str, ...], str], int] = {}
-    for file in _summary_files_newest_first(drills):
-        summary = _read_summary(file) if before is None or file.parent.name < before else None
-        if summary is None or summary.site != site or not is_effective_real_drill(summary):
+    counts: Counter[object] = Counter()
+    for directory, stored in _newest_first(site, drills).items():
+        is_in_range = before is None or directory.name < before
+        if not (is_in_range and stored.is_effective) or counts[stored.series] == LAST_OF_A_KIND:
             continue
-        kind = summary.scenario, summary.targets, summary.strength.describe()
-        if kinds.get(kind, 0) < LAST_OF_A_KIND and (drill := past_drill(summary, file.parent)):
-            kinds[kind] = kinds.get(kind, 0) + 1
+        summary = _read_summary(directory / FILE_NAME)
+        if summary is not None and (drill := past_drill(summary, directory)):
+            counts[stored.series] += 1
             found.append(drill)
             if len(found) == LAST_DRILLS:
                 break
@@ -252,26 +288,13 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
     another drill would be misleading.
     """
     stops: dict[str, list[Observed[float]]] = {}
-    for file in _summary_files_newest_first(drills_dir):
-        summary = _read_summary(file)
-        if summary is None or summary.site != site_name or summary.kind is not SiteKind.REAL:
-            continue
-        hung = next((it.reason for it in summary.invariants if it.name == Reason.NOT_OFF), None)
-        if summary.stop_s is not None or hung is not None:
-            stop = Observed[float](value=summary.stop_s, source=f"drill {summary.id}", error=hung)
-            stops.setdefault(summary.targets[0], []).append(stop)
+    for drill in _newest_first(site_name, drills_dir).values():
+        for node, stop in drill.stops.items():
+            stops.setdefault(node, []).append(stop)
     return {
         node: max(newest[:LAST_STOPS], key=lambda stop: (not stop.known, stop.value or 0.0))
         for node, newest in stops.items()
     }
-
-
-def _summary_files_newest_first(drills: Path) -> list[Path]:
-    """Return the summary files of real drills, newest first; none if they cannot be listed."""
-    with suppress(JournalError):
-        found = [path.with_name(FILE_NAME) for path in journal.journals(drills)]
-        return [file for file in reversed(found) if file.exists()]
-    return []
 
 
 def is_effective_real_drill(summary: Summary) -> bool:

@@ -24,6 +24,15 @@ def drill_directory(drills: Path, name: str) -> Path:
     return beside if beside.is_dir() and not (drills / name).is_dir() else drills / name
 
 
+def twin_drill_directories(drills: Path) -> list[Path]:
+    """Return the directories of the twin drills of all sites."""
+    found: list[Path] = []
+    for root in dict.fromkeys((drills, twin_drills_beside(drills))):
+        with suppress(JournalError):
+            found += (journal.parent for journal in journals(root, SiteKind.TWIN))
+    return found
+
+
 def read_twin_drills(
     drills: Path, site: str, skip: Collection[str] = ()
 ) -> Iterator[tuple[Path, Summary]]:
@@ -31,11 +40,7 @@ def read_twin_drills(
 
     Plans are omitted. So are unreadable drills, because they cannot hide a fault on the real site.
     """
-    found: list[Path] = []
-    for root in dict.fromkeys((drills, twin_drills_beside(drills))):
-        with suppress(JournalError):
-            found += (journal.parent for journal in journals(root, SiteKind.TWIN))
-    for directory in found:
+    for directory in twin_drill_directories(drills):
         if directory.name in skip:
             continue
         try:

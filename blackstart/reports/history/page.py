@@ -428,8 +428,8 @@ def _add_appendix(parent: Element, site: Status) -> None:
             parent, f"Permitted but never drilled ({len(history.undrilled)})"
         )
         bullet_list(details, (f"{target}: {faults}" for target, faults in undrilled.items()))
-    if history.forecasts:
+    if accuracy := list(forecast_accuracy(history)):
         details = _add_collapsed_section(parent, "Accuracy of the outage forecasts")
-        table(details, "", ("drills", "result"), forecast_accuracy(history))
+        table(details, "", ("drills", "result"), accuracy)
     for warning in forecast_warnings(history):
         paragraph(parent, warning, "unproven")

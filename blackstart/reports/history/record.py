@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, date, datetime, timedelta
 from itertools import pairwise
 from pathlib import Path
@@ -11,7 +11,6 @@ from statistics import median
 
 from pydantic import Field, ValidationError
 
-from blackstart.errors import JournalError
 from blackstart.forecast.model import Calibration, Score
 from blackstart.forecast.scoring import summarise_accuracy
 from blackstart.model.fault_table import kind_of
@@ -19,13 +18,16 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.reasons import Reason
 from blackstart.model.service_outages import HostOutages, Measure
+from blackstart.model.site_kind import SiteKind
 from blackstart.model.strength import Strength
-from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.budget import applied_budget
+from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.earlier import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import Summary, stored_summary
-from blackstart.reports.drill.twin_drills import read_twin_drills
+from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.safety import journal
+from blackstart.safety.drill_cache import DrillCache
 from blackstart.safety.private import private_directory, private_file
 
 # --- Scheduled runs that never started, and so left no drill behind.
@@ -148,6 +150,7 @@ def is_flaky(verdicts: Sequence[Verdict]) -> bool:
 MISSED = timedelta(days=90)
 """How long a missed run is reported."""
 PERIODS, IN_A_PERIOD = 4, 5
+NODE = "node/"
 
 
 class Attempt(Record):
@@ -162,6 +165,8 @@ class Attempt(Record):
     - ``measure``: what ``recovery_s`` covers; times of different measures are not comparable.
     - ``services``: the outage of each compared service, by host.
     - ``strength``: the values of the fault's parameters.
+    - ``refused``: whether a guard refused it, so that nothing was changed.
+    - ``inventory_budget_s``: the shorter budget from the inventory that applied instead, if any.
     """
 
     drill: str
@@ -178,6 +183,13 @@ class Attempt(Record):
     measure: Measure = "probes"
     services: tuple[HostOutages, ...] = ()
     strength: Strength = Field(default=Strength(), exclude_if=lambda strength: not strength.values)
+    refused: bool = Field(default=False, exclude_if=lambda refused: not refused)
+    inventory_budget_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
+
+    @property
+    def applied_budget_s(self) -> float:
+        """The budget after which the drill stopped waiting, or would have stopped."""
+        return self.inventory_budget_s or self.budget_s
 
     @property
     def qualified_reason(self) -> str:
@@ -338,94 +350,122 @@ class History(Record):
         return Verdict.PASS if complete else Verdict.UNPROVEN
 
 
+class StoredDrill(Record):
+    """A drill with what is needed to place it in a history, whatever the inventory says today."""
+
+    site: str
+    scenario: str
+    fault: str
+    targets: tuple[str, ...]
+    attempt: Attempt
+    duration_s: float
+    plan_only: bool
+    is_effective: bool
+    probed_nodes: tuple[str, ...]
+    nodes_down: tuple[str, ...]
+    score: Score | None
+
+
+def _read_stored_drill(directory: Path) -> StoredDrill:
+    summary = stored_summary(directory)
+    is_injected = summary.marks.injected_at is not None
+    probes = [probe for probe in summary.probes if probe.subject.startswith(NODE)]
+    down = (probe for probe in probes if probe.outage is not None and probe.distrusted is None)
+    return StoredDrill(
+        site=summary.site,
+        scenario=summary.scenario,
+        fault=summary.fault,
+        targets=summary.targets,
+        attempt=_attempt_from_summary(summary, directory),
+        duration_s=summary.duration_s,
+        plan_only=summary.plan_only,
+        is_effective=is_effective_real_drill(summary),
+        probed_nodes=tuple(probe.subject.removeprefix(NODE) for probe in probes if is_injected),
+        nodes_down=tuple(probe.subject.removeprefix(NODE) for probe in down),
+        score=summary.score,
+    )
+
+
+STORED_DRILLS = {
+    kind: DrillCache(f"history-{kind}", StoredDrill, _read_stored_drill) for kind in SiteKind
+}
+
+
 def history(inventory: Inventory, drills: Path, today: date) -> History:
     """Read the past drills of a site, and find the consents valid today that no drill has used."""
-    found: list[Summary] = []
-    attempts: dict[str, Attempt] = {}
-    unreadable: list[str] = []
-    for directory in (path.parent for path in journal.journals(drills)):
-        try:
-            summary = stored_summary(directory)
-        except (JournalError, ValueError, LookupError, OSError) as error:
-            unreadable.append(f"{directory}: {error}")
-            continue
-        if summary.site == inventory.site and not summary.plan_only:
-            found.append(summary)
-            attempts[summary.id] = _attempt_from_summary(summary, directory, inventory)
-    found.sort(key=lambda summary: summary.started)
+    stored = STORED_DRILLS[SiteKind.REAL].read(path.parent for path in journal.journals(drills))
+    twins = STORED_DRILLS[SiteKind.TWIN].read(twin_drill_directories(drills))
+    found = drills_of_site(stored.values(), inventory.site)
+    twin_lines = group_by_scenario(drills_of_site(twins.values(), inventory.site), inventory.nodes)
     return History(
         site=inventory.site,
-        lines=tuple(_group_by_scenario(found, attempts)),
+        lines=tuple(group_by_scenario(found, inventory.nodes)),
         undrilled=tuple(_find_undrilled_consents(inventory, found, today)),
-        unreadable=tuple(unreadable),
+        unreadable=tuple(
+            f"{path}: {error}" for path, error in stored.items() if isinstance(error, Exception)
+        ),
         missed=tuple(
             it for it in missed_runs(drills, inventory.site) if today - it.seen.date() <= MISSED
         ),
         forecasts=tuple(
-            Forecasted(drill=it.id, started=attempts[it.id].started, score=it.score)
-            for it in found
-            if it.score is not None and it.score.scored_count
+            Forecasted(drill=drill.attempt.drill, started=drill.attempt.started, score=drill.score)
+            for drill in found
+            if drill.score is not None and drill.score.scored_count
         ),
-        twins=_twin_lines(inventory, drills),
+        twins=tuple(line.model_copy(update={"flaky": False}) for line in twin_lines),
     )
 
 
-def _twin_lines(inventory: Inventory, drills: Path) -> tuple[Line, ...]:
-    """Return the site's twin drills by scenario, without anything that depends on timing."""
-    found = sorted(read_twin_drills(drills, inventory.site), key=lambda it: it[1].started)
-    attempts = {
-        summary.id: _attempt_from_summary(summary, directory, inventory).model_copy(
-            update={"recovery_s": None, "back_s": {}, "open_faults": ()}
-        )
-        for directory, summary in found
-    }
-    lines = _group_by_scenario((summary for _, summary in found), attempts)
-    return tuple(line.model_copy(update={"flaky": False}) for line in lines)
+def drills_of_site(stored: Iterable[StoredDrill | Exception], site: str) -> list[StoredDrill]:
+    """Return a site's readable drills without the plans, oldest first."""
+    readable = (drill for drill in stored if isinstance(drill, StoredDrill))
+    own = (drill for drill in readable if drill.site == site and not drill.plan_only)
+    return sorted(own, key=lambda drill: drill.attempt.started)
 
 
-def _attempt_from_summary(summary: Summary, directory: Path, inventory: Inventory) -> Attempt:
-    comeback = recovery_times_of(summary, directory)
+def _attempt_from_summary(summary: Summary, directory: Path) -> Attempt:
+    """Convert a summary. A twin drill has no recovery times, and its faults end with it."""
+    comeback = None if summary.twin else recovery_times_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
-    hosts = tuple(name for name in inventory.nodes if _was_injected_into(name, summary))
-    down = {it.subject for it in summary.probes if it.outage is not None and it.distrusted is None}
+    took_s = None if summary.marks.recovered_at is None else max(back_s.values(), default=None)
+    budget = applied_budget(summary, read_subjects(directory), took_s)
+    not_booted = (item.target for item in summary.invariants if item.name == Reason.FIRST_BOOT)
     return Attempt(
         drill=summary.id,
         started=datetime.fromisoformat(summary.started).astimezone(UTC),
         verdict=summary.verdict,
         reason=summary.reason,
-        recovery_s=None
-        if summary.marks.recovered_at is None
-        else max(back_s.values(), default=None),
+        recovery_s=took_s,
         back_s=back_s,
         budget_s=summary.budget_s,
-        hosts=hosts,
-        went_down=tuple(name for name in hosts if subject("node", name) in down),
+        hosts=tuple(not_booted) if summary.marks.injected_at is None else summary.targets,
         simulated=summary.simulated,
-        open_faults=summary.open_faults,
+        open_faults=() if summary.twin else summary.open_faults,
         measure=summary.measure,
         services=summary.services,
         strength=summary.strength,
+        refused=bool(summary.refused),
+        inventory_budget_s=budget.seconds if budget.key else None,
     )
 
 
-def _was_injected_into(node: str, summary: Summary) -> bool:
-    """Return whether a drill's fault was injected into this node, or its twin failed to start.
+def _attempt_on(drill: StoredDrill, nodes: Collection[str]) -> Attempt:
+    """Return a drill with those of ``nodes`` that got its fault, or whose twin failed to start.
 
     A site-wide fault counts only if the node was probed, since it may have been added later.
     """
-    if summary.marks.injected_at is None:
-        return any((it.name, it.target) == (Reason.FIRST_BOOT, node) for it in summary.invariants)
-    if node in summary.targets:
-        return True
-    probed = {probe.subject for probe in summary.probes}
-    return kind_of(summary.fault).takes_all_down and subject("node", node) in probed
+    probed = drill.probed_nodes if kind_of(drill.fault).takes_all_down else ()
+    hosts = tuple(node for node in nodes if node in (*drill.attempt.hosts, *probed))
+    went_down = tuple(host for host in hosts if host in drill.nodes_down)
+    return drill.attempt.model_copy(update={"hosts": hosts, "went_down": went_down})
 
 
-def _group_by_scenario(found: Iterable[Summary], attempts: dict[str, Attempt]) -> Iterator[Line]:
+def group_by_scenario(drills: Iterable[StoredDrill], nodes: Collection[str] = ()) -> Iterator[Line]:
+    """Group a site's drills, given oldest first, by scenario and target."""
     grouped: dict[tuple[str, str, tuple[str, ...]], list[Attempt]] = {}
-    for summary in found:
-        key = summary.scenario, summary.fault, summary.targets
-        grouped.setdefault(key, []).append(attempts[summary.id])
+    for drill in drills:
+        key = drill.scenario, drill.fault, drill.targets
+        grouped.setdefault(key, []).append(_attempt_on(drill, nodes))
     for (scenario, fault, targets), own in sorted(grouped.items()):
         decided = [item for item in own if item.verdict is not Verdict.UNPROVEN]
         yield Line(
@@ -434,11 +474,11 @@ def _group_by_scenario(found: Iterable[Summary], attempts: dict[str, Attempt]) -
             targets=targets,
             attempts=tuple(own),
             slower=_find_slower(decided),
-            flaky=_has_flaky_pass(decided[-RECENT:]),
+            flaky=has_flaky_pass(decided[-RECENT:]),
         )
 
 
-def _has_flaky_pass(attempts: Sequence[Attempt]) -> bool:
+def has_flaky_pass(attempts: Sequence[Attempt]) -> bool:
     """Return whether a pass lies between two failures that were no stronger than it."""
     return any(
         is_flaky(
@@ -471,11 +511,11 @@ def _find_slower(attempts: Sequence[Attempt]) -> tuple[Slower, ...]:
 
 
 def _find_undrilled_consents(
-    inventory: Inventory, found: Iterable[Summary], today: date
+    inventory: Inventory, found: Iterable[StoredDrill], today: date
 ) -> Iterator[Undrilled]:
     """Yield the unused consents. The target of a site-wide fault is the site."""
-    real = [summary for summary in found if is_effective_real_drill(summary)]
-    done = {(target, summary.fault) for summary in real for target in summary.targets}
+    real = [drill for drill in found if drill.is_effective]
+    done = {(target, drill.fault) for drill in real for target in drill.targets}
     for target in (*inventory.nodes, *inventory.guests):
         for fault, consent in inventory.may_break(target).items():
             scope = inventory.site if kind_of(fault).takes_all_down else target

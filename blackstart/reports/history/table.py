@@ -14,11 +14,19 @@ from rich.table import Table
 from rich.text import Text
 
 from blackstart.forecast.model import COVERAGE, Calibration
+from blackstart.forecast.report import measured_score
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
-from blackstart.reports.history.record import RECENT, History, Line, Period, split_into_periods
+from blackstart.reports.history.record import (
+    RECENT,
+    Forecasted,
+    History,
+    Line,
+    Period,
+    split_into_periods,
+)
 from blackstart.reports.history.status import Status
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import print_text
@@ -115,7 +123,7 @@ def print_history(console: Console, history: History, now: datetime, *, everythi
 
 def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple[str, str]]:
     """Yield coverage and width for each period, or for ``each`` drill, and then overall."""
-    drills = history.forecasts
+    drills = _printed_forecasts(history)
     if each:
         yield from (
             (it.drill, _format_forecast_coverage(Period.from_drills([it]).result)) for it in drills
@@ -131,6 +139,14 @@ def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple
         )
 
 
+def _printed_forecasts(history: History) -> list[Forecasted]:
+    return [
+        drill.model_copy(update={"score": score})
+        for drill in history.forecasts
+        if (score := measured_score(drill.score))
+    ]
+
+
 def _format_forecast_coverage(result: Calibration) -> str:
     width = "" if result.width is None else f", median width {result.width:.0%} of the outage"
     hits = f"{result.hits} of {result.counted} recovery times as forecast"
@@ -139,7 +155,8 @@ def _format_forecast_coverage(result: Calibration) -> str:
 
 def forecast_warnings(history: History) -> Iterator[str]:
     """Yield a warning if the forecast intervals have been too narrow."""
-    if history.forecasts and Period.from_drills(history.forecasts).result.too_narrow:
+    drills = _printed_forecasts(history)
+    if drills and Period.from_drills(drills).result.too_narrow:
         yield (
             f"blackstart's forecasts should hold in {COVERAGE:.0%} of cases, but on {history.site} "
             "they have recently missed more often than chance explains. This is a finding against "

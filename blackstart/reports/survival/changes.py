@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
+from itertools import pairwise
 
 from blackstart.reports.survival.machines import CONTAINER, Machine
 
@@ -19,7 +21,8 @@ def describe_change(service: str, earlier: Machine, later: Machine) -> str:
     for aspect, value in old.items():
         if new.get(aspect, value) != value:
             return f"its {aspect} changed"
-    paths = (path for path in _edited_between(earlier, later) if _is_file_of(service, path))
+    units = frozenset(earlier.units)
+    paths = (path for path in _edited_between(earlier, later) if service in _owners(path, units))
     return next((f"{path} was edited" for path in paths), "")
 
 
@@ -52,10 +55,22 @@ def _revision(service: str, machine: Machine) -> Iterator[tuple[str, object]]:
         yield "unit file", (unit.file, unit.type)
 
 
-def _is_file_of(service: str, path: str) -> bool:
-    """Return whether a path in /etc is named after a unit, as /etc/redis is after redis-server."""
-    if not service.endswith(".service"):
-        return False
-    name = service.removesuffix(".service").partition("@")[0]
+@lru_cache(maxsize=1024)
+def _owners(path: str, units: frozenset[str]) -> list[str]:
+    """Return the units after which a path in /etc is named, as /etc/redis is after redis-server.
+
+    Programs of one project may share a directory: /etc/prometheus/alertmanager.yml belongs to
+    prometheus-alertmanager and not to prometheus, if there is such a unit.
+    """
+    parts = [re.split("[.@]", part)[0].replace("_", "-") for part in path.split("/")[2:]]
+    joined = {f"{directory}-{file}" for directory, file in pairwise(parts)}
+    names = {unit: unit.removesuffix(".service").partition("@")[0] for unit in units}
+    specific = [
+        unit for unit, name in names.items() if {name, name.removesuffix("-exporter")} & joined
+    ]
+    return specific or [unit for unit, name in names.items() if _is_named_after(path, name)]
+
+
+def _is_named_after(path: str, name: str) -> bool:
     names = "|".join(map(re.escape, {name, re.sub(r"-(server|daemon)$", "", name)}))
     return re.search(rf"/({names})([/.@]|$)", path) is not None

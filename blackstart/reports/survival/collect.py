@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date
 from pathlib import Path
@@ -12,10 +13,12 @@ from blackstart.errors import BlackstartError, JournalError
 from blackstart.loader.inventory import load
 from blackstart.model.fault_table import faults, kind_of
 from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Record
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.subjects import Subject, subjects_of
 from blackstart.model.verdict import Verdict
-from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.reports.drill.directory import read_subjects
+from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.survival.changes import describe_change
 from blackstart.reports.survival.machines import Machine, machines_of_drill, machines_of_verify
 from blackstart.reports.survival.model import (
@@ -32,9 +35,23 @@ from blackstart.reports.survival.reach import Reach
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.safety import journal
+from blackstart.safety.drill_cache import READ_ERRORS, DrillCache
 
-_UNREADABLE = (JournalError, ValueError, LookupError, OSError)
-_Stored = tuple[Path, Summary]
+
+class _Selection(Record):
+    """What decides whether a drill counts for the table.
+
+    Attributes:
+        outcome: Equal for drills that show the same; empty for one that shows nothing.
+    """
+
+    site: str
+    started: str
+    has_real_fault: bool
+    outcome: str
+
+
+_Stored = tuple[Path, _Selection]
 
 
 def survival_of_site(inventory: Inventory, drills: Path, today: date) -> Survival:
@@ -46,7 +63,7 @@ def survival_of_site(inventory: Inventory, drills: Path, today: date) -> Surviva
 def survival_of_drills(site: str, drills: Path, today: date) -> Survival:
     """Return the table of a site, with the consents of the inventory that its last drill used."""
     stored, inventory = _stored_drills(drills, site), None
-    with suppress(BlackstartError, *_UNREADABLE):
+    with suppress(BlackstartError, *READ_ERRORS):
         file = journal.read(stored[-1][0] / journal.FILE_NAME).entries[0].data["inventory"]
         inventory = load(Path(resolve_shipped(str(file))), own_faults=False)
     if inventory is not None and inventory.site != site:
@@ -58,19 +75,15 @@ def _stored_drills(drills: Path, site: str) -> list[_Stored]:
     """Return the site's real drills that injected a fault, oldest first."""
     stored: list[_Stored] = []
     with suppress(JournalError):
-        for file in journal.journals(drills):
-            with suppress(*_UNREADABLE):
-                summary = stored_summary(file.parent)
-                is_real = summary.site == site and summary.kind is SiteKind.REAL
-                if is_real and summary.marks.injected_at is not None:
-                    stored.append((file.parent, summary))
+        every = _SELECTIONS.readable(file.parent for file in journal.journals(drills)).items()
+        stored = [(path, own) for path, own in every if own.site == site and own.has_real_fault]
     return sorted(stored, key=lambda drill: drill[1].started)
 
 
 def _build(
     site: str, stored: Sequence[_Stored], verified: Path, inventory: Inventory | None, today: date
 ) -> Survival:
-    drills = [drill for item in _distinct(stored) if (drill := _read_outcomes(*item))]
+    drills = [drill for path in _distinct(stored) if (drill := _read_outcomes(path))]
     states = [drill.reach.machines for drill in drills]
     if stored and not (drills and drills[-1].directory == stored[-1][0]):
         states.append(machines_of_drill(stored[-1][0]))
@@ -104,56 +117,61 @@ def _build(
     )
 
 
-def _distinct(stored: Sequence[_Stored]) -> list[_Stored]:
+def _distinct(stored: Sequence[_Stored]) -> list[Path]:
     """Return the drills that passed or failed, without those that a later one has repeated.
 
     Reading a drill's host states takes far longer than reading its summary.
     """
-    latest: dict[Hashable, _Stored] = {}
-    for directory, summary in stored:
-        if summary.verdict is Verdict.UNPROVEN or kind_of(summary.fault).beside:
-            continue
-        judgements = (item for item in summary.invariants if item.verdict is not Verdict.PASS)
-        key = (
-            summary.scenario,
-            summary.targets,
-            summary.strength.describe(),
-            frozenset((item.name, item.target, item.verdict) for item in judgements),
-            frozenset(
-                row.path for host in summary.hosts for row in host.rows if row.result != "warning"
-            ),
-            frozenset(
-                (host.host, kind, host.coverage.compared.get(kind))
-                for host in summary.hosts
-                for kind in ("unit", "container", "guest")
-                if host.coverage
-            ),
-        )
-        latest.pop(key, None)
-        latest[key] = directory, summary
+    latest: dict[str, Path] = {}
+    for directory, drill in stored:
+        if drill.outcome:
+            latest.pop(drill.outcome, None)
+            latest[drill.outcome] = directory
     return list(latest.values())
 
 
-def _read_outcomes(directory: Path, summary: Summary) -> DrillOutcomes | None:
-    with suppress(*_UNREADABLE):
+def _read_selection(directory: Path) -> _Selection:
+    summary = stored_summary(directory)
+    judgements = (item for item in summary.invariants if item.verdict is not Verdict.PASS)
+    rows = (row for host in summary.hosts for row in host.rows)
+    outcome = (
+        summary.scenario,
+        summary.targets,
+        summary.strength.describe(),
+        sorted({(item.name, item.target, item.verdict) for item in judgements}),
+        sorted({row.path for row in rows if row.result != "warning"}),
+        {
+            host.host: [host.coverage.compared.get(kind) for kind in ("unit", "container", "guest")]
+            for host in summary.hosts
+            if host.coverage
+        },
+    )
+    shows_nothing = summary.verdict is Verdict.UNPROVEN or kind_of(summary.fault).beside
+    return _Selection(
+        site=summary.site,
+        started=summary.started,
+        has_real_fault=summary.kind is SiteKind.REAL and summary.marks.injected_at is not None,
+        outcome="" if shows_nothing else json.dumps(outcome, sort_keys=True),
+    )
+
+
+_SELECTIONS = DrillCache("survival", _Selection, _read_selection)
+
+
+def _read_outcomes(directory: Path) -> DrillOutcomes | None:
+    with suppress(*READ_ERRORS):
+        summary = stored_summary(directory)
         entries = journal.read(directory / journal.FILE_NAME)
         plan, *later = (entry.data["plan"] for entry in entries.of("fault.planned"))
         then = tuple(dict.fromkeys(f"{item['fault']} of {item['target']}" for item in later))
         reach = Reach(plan, summary.strength, machines_of_drill(directory))
         healed_at = next((entry.at for entry in entries.of("fault.healed")), 0.0)
-        return DrillOutcomes(directory, summary, reach, _subjects_in(entries), then, healed_at)
+        return DrillOutcomes(directory, summary, reach, read_subjects(directory), then, healed_at)
     return None
 
 
-def _subjects_in(entries: journal.Reading) -> tuple[Subject, ...]:
-    return tuple(map(Subject.model_validate, entries.entries[0].data.get("subjects", ())))
-
-
 def _latest_subjects(stored: Sequence[_Stored]) -> tuple[Subject, ...]:
-    for directory, _ in reversed(stored):
-        with suppress(*_UNREADABLE):
-            return _subjects_in(journal.read(directory / journal.FILE_NAME))
-    return ()
+    return next(filter(None, (read_subjects(directory) for directory, _ in reversed(stored))), ())
 
 
 def _current_machines(

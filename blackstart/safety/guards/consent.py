@@ -17,9 +17,10 @@ from blackstart.model.service_target import ServiceTarget
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.strength import Strength
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.safety.drill_cache import DrillCache
 from blackstart.safety.guards.base import GuardResult, Pass, Request
 from blackstart.safety.halt import halt_reason
-from blackstart.safety.journal import journals
+from blackstart.safety.journal import FILE_NAME, journals
 from blackstart.safety.open_faults import find_open_faults
 from blackstart.safety.terms import Terms
 from blackstart.services.choice import missing_consent
@@ -35,7 +36,8 @@ def clock_is_behind(drills: Path, now: float) -> str | None:
     A machine without a clock battery boots in the past, where expired consents and waivers would be
     valid again. Raises ``JournalError`` if the directory cannot be read.
     """
-    newest = max(((_last_entry_time(path), path) for path in journals(drills)), default=None)
+    times = _LAST_ENTRY_TIMES.readable(journal.parent for journal in journals(drills))
+    newest = max(((at, path / FILE_NAME) for path, at in times.items()), default=None)
     if newest is None or newest[0] <= now + TOLERATED_S:
         return None
     said, wrote = (f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d}" for at in (now, newest[0]))
@@ -45,13 +47,17 @@ def clock_is_behind(drills: Path, now: float) -> str | None:
     )
 
 
-def _last_entry_time(journal: Path) -> float:
+def _last_entry_time(directory: Path) -> float:
     """Return the time of a journal's last entry, or 0 if it is damaged (another guard refuses)."""
+    journal = directory / FILE_NAME
     try:
         lines = journal.read_bytes() if journal.is_file() else b""
         return float(json.loads(lines.rstrip(b"\n").rpartition(b"\n")[2])["wall"])
     except (OSError, ValueError, KeyError, TypeError):
         return 0.0
+
+
+_LAST_ENTRY_TIMES = DrillCache("end-times", float, _last_entry_time)
 
 
 class Armed:

@@ -1,0 +1,54 @@
+"""Find the budget that limited a drill's recovery: the scenario's, or one from the inventory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from blackstart.model.quantities import format_duration
+from blackstart.model.subjects import Subject
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.summary import Summary
+
+
+class Budget(NamedTuple):
+    """A time limit. ``key`` names its place in the inventory, unless it is the scenario's."""
+
+    seconds: float
+    key: str = ""
+
+    def __str__(self) -> str:
+        text = f"budget {format_duration(self.seconds)}"
+        return f"{text}, the {self.key}" if self.key else text
+
+
+def applied_budget(summary: Summary, subjects: Iterable[Subject], took_s: float | None) -> Budget:
+    """Return the budget after which the drill stopped waiting, or would have stopped.
+
+    That is the longest budget of what stayed down, or else of what went down, unless the
+    scenario's is shorter, or the drill passed although its recovery time ``took_s`` was longer.
+    """
+    declared = {subject.name: _budget_of(subject) for subject in subjects}
+    outages = [
+        (probe.recovered_at is None, declared[probe.subject])
+        for probe in summary.probes
+        if probe.outage is not None and probe.distrusted is None and probe.subject in declared
+    ]
+    outages += [
+        (host.recovery_s is None, declared[name])
+        for host in summary.services
+        for name in (f"node/{host.host}", f"guest/{host.host}")
+        if host.services and name in declared
+    ]
+    if outages and not summary.twin:
+        _, longest = max(outages)
+        was_waived = summary.verdict is Verdict.PASS and (took_s or 0.0) > longest.seconds
+        if longest.seconds < summary.budget_s and not was_waived:
+            return longest
+    return Budget(summary.budget_s)
+
+
+def _budget_of(subject: Subject) -> Budget:
+    kind, _, name = subject.name.partition("/")
+    key = f"boot_budget of {name}" if kind == "node" else f"limit for {subject.name}"
+    return Budget(subject.budget_s, key)
