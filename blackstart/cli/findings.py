@@ -16,12 +16,14 @@ from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.finding import SERVICE_ANSWERS
+from blackstart.model.printable import printable
 from blackstart.reports.findings.book import (
     Book,
     closed_by_owner,
     findings_file,
     load_current_findings,
     migrated,
+    repaired_by_owner,
     update_under_lock,
     with_new_runs,
 )
@@ -125,7 +127,7 @@ def set_due(day: datetime, ids: tuple[str, ...], inventory_file: str, drills: Pa
 def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: Path) -> None:
     """Close findings that you have dealt with, such as a service that you removed.
 
-    Closing the losses of a reboot makes the host's present state the good one. A check that still
+    A lost item is no longer expected once its finding is closed. A check that still
     fails opens its finding again.
     """
     from blackstart.monitoring.publish import publish_results
@@ -161,6 +163,52 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
             click.echo(f"closed {item.id} {item.name}: {item.problem}")
     if inventory is not None:
         publish_results(inventory, drills)
+
+
+@findings.command()
+@click.argument("ids", nargs=-1, required=True, metavar="ID...")
+@INVENTORY
+@DRILLS
+def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
+    """Mark the causes of a drill's findings as repaired, so that a schedule may retest them.
+
+    The lost items are read again. If one is still down, it is not marked, and the exit code is 1.
+    A marked finding is a warning until a drill of the same fault and target passes.
+    """
+    from blackstart.connect.wiring import connect
+    from blackstart.monitoring.publish import publish_results
+    from blackstart.verification.record import SiteRecord
+
+    inventory = load(Path(inventory_file))
+    book = load_current_findings(drills, inventory.site, inventory)
+    chosen = _resolve_ids(book, ids)
+    for finding in book.open_findings:
+        if finding.id in chosen and finding.source == VERIFY:
+            again = "verify --twin" if finding.results[0].is_of_twin else "verify"
+            raise UsageError(
+                f"{finding.id} is not from a drill; to test it, run: {blackstart_command(again)}"
+            )
+    works: dict[str, bool] = {}
+    if inventory.rack is None:
+        with connect(inventory) as site:
+            readings = SiteRecord(inventory, drills).reread(site)
+        works = {finding_id: reading.works for finding_id, reading in readings.items()}
+    marked = {finding_id for finding_id in chosen if works.get(finding_id, True)}
+
+    def with_marks(before: Book) -> Book:
+        current = with_new_runs(before, drills, inventory=inventory)
+        return repaired_by_owner(current, marked, datetime.now(UTC))
+
+    for finding in update_under_lock(findings_file(drills, inventory.site), with_marks).findings:
+        if finding.id in marked:
+            unread = "" if finding.id in works else " (it could not be read again)"
+            click.echo(printable(f"{finding.id} {finding.subject}: {finding.state.label}{unread}"))
+        elif finding.id in chosen:
+            click.echo(
+                printable(f"{finding.id} is still failing, so it was not marked: {finding.problem}")
+            )
+    publish_results(inventory, drills)
+    sys.exit(0 if marked == chosen else 1)
 
 
 def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:

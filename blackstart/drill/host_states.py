@@ -38,8 +38,8 @@ from blackstart.model.verdict import Judgement
 from blackstart.runtime.redaction import mask, without_secrets
 from blackstart.safety.terms import Note, NoteKind
 
-FORMAT = 3
-"""Formats 1 and 2 lack some fields of the states, which all have defaults."""
+FORMAT = 4
+"""Formats 1 to 3 lack some fields of the states, which all have defaults."""
 FILE = "host-states.json"
 T = TypeVar("T")
 
@@ -250,7 +250,7 @@ class HostStates:
             down |= {guest for node in plan.nodes_down for guest in views.inventory.guests_of(node)}
         down &= {*machines, *self.site.inventory.nodes, *self.site.inventory.guests}
         return FailoverWatch(
-            self.site, clusters, machines, plan.target, down, plan.stopped_units, hosts
+            self.site, clusters, machines, plan.target, down, plan.stopped_services, hosts
         )
 
     @property

@@ -28,6 +28,7 @@ class ObservedBoot(Record):
         outages: When each service was back, in seconds since the boot began.
         brief: The part of ``summary`` that the rows and the warnings do not repeat.
         warnings: The differences that may be intended, with one entry for each service.
+        drill: The drill that caused it, if one did.
     """
 
     host: str
@@ -44,6 +45,7 @@ class ObservedBoot(Record):
     outages: HostOutages | None = None
     brief: str = ""
     warnings: tuple[str, ...] = ()
+    drill: str = ""
 
     def with_accepted(self, keys: Iterable[str]) -> ObservedBoot:
         """Return this boot with more accepted losses. Its verdict stays."""

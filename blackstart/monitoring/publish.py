@@ -23,6 +23,7 @@ from blackstart.reports.findings.book import (
     exclusive_lock,
     findings_file,
 )
+from blackstart.reports.history.amendments import amended
 from blackstart.reports.history.record import History, history
 from blackstart.reports.history.status import Headline, Status
 from blackstart.reports.history.verifications import (
@@ -111,7 +112,7 @@ def read_status(
     notices = [Headline(Verdict.UNPROVEN, "UNPROVEN", *it) for it in malfunctions]
     return Status(
         inventory,
-        past,
+        amended(past, status.book),
         status.book,
         verified,
         errors,
@@ -198,7 +199,8 @@ def _load_results(
     if watch is not None and decided is not None:
         own = [Verdict.UNPROVEN] * bool(watch.error or _unproven_twins(watch, status))
         watch = watch.model_copy(update={"verdict": worst([VERDICTS[decided.decision], *own])})
-    return (inventory, history(inventory, drills, today), status.book, decided, today), watch
+    past = amended(history(inventory, drills, today), status.book)
+    return (inventory, past, status.book, decided, today), watch
 
 
 def _unproven_twins(watch: WatchState, status: SiteStatus) -> tuple[Finding, ...]:

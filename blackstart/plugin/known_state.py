@@ -4,33 +4,38 @@ from __future__ import annotations
 
 import os
 import select
+import subprocess
 import termios
 from contextlib import suppress
 from dataclasses import replace
+from datetime import date
 from functools import partial
 from itertools import filterfalse
 from pathlib import Path
 
 import pytest
 
+from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError
 from blackstart.faults.base import FaultPlan
 from blackstart.hoststate.changes import join_first_names
-from blackstart.model.act import COLD_START, REBOOT, Act
-from blackstart.model.fault_table import kind_of
-from blackstart.model.finding import OPEN_FAULT
 from blackstart.model.inventory import Inventory
 from blackstart.model.questions import repeats_comparison
 from blackstart.model.verdict import Verdict
+from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.summary import Summary, stored_summary
-from blackstart.reports.history.verifications import describe_problem
-from blackstart.runtime.directories import SiteDirectories, using_directories
+from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
+from blackstart.runtime.invocation import inventory_file, module_command
+from blackstart.runtime.signals import child_environment
 from blackstart.safety.terms import Terms
+from blackstart.verification.blockers import Blocker, drill_blockers
+from blackstart.verification.record import SiteRecord
 from blackstart.verification.status import read_site_status
 
 TERMINAL = "/dev/tty"
 ANSWER_S = 300.0
+VERIFY_TIMEOUT_S = paced(900.0)
 DAMAGE = pytest.StashKey[str]()
 _OF_FINAL_STATE = ("came-back", "nothing-else-changed", "containers-run")
 """The invariants that fail only for something that is still wrong when the drill ends."""
@@ -42,30 +47,74 @@ def with_known_state(request: pytest.FixtureRequest, inventory: Inventory, terms
     if DAMAGE in config.stash:
         pytest.skip(config.stash[DAMAGE])
     if not terms.plan_only:
+        request.addfinalizer(partial(_add_to_record, inventory, terms.drills))
         request.addfinalizer(partial(_note_damage, config, terms))
+    site, refuses = request.getfixturevalue("site"), config.getoption("refuse_blockers")
+    latest: list[tuple[FaultPlan, list[str]]] = []
+
+    def blockers(plan: FaultPlan) -> list[str]:
+        """Read the site once for a plan's notice and its guard."""
+        if all(known is not plan for known, _ in latest):
+            latest.append((plan, open_blockers(site, terms.drills, plan, may_verify=refuses)))
+        return next(texts for known, texts in latest if known is plan)
+
     return replace(
         terms,
-        blockers=partial(open_blockers, inventory, terms.drills),
-        refuse_blockers=config.getoption("refuse_blockers"),
+        blockers=blockers,
+        refuse_blockers=refuses,
         confirm=partial(_confirm, config)
         if config.getoption("confirm_blockers") and not terms.unattended
         else None,
     )
 
 
-def open_blockers(inventory: Inventory, drills: Path, plan: FaultPlan) -> list[str]:
-    """Describe the open critical findings of what a fault affects, and an unreadable record."""
-    kind = kind_of(plan.fault)
+def open_blockers(
+    site: Site,
+    drills: Path,
+    plan: FaultPlan,
+    today: date | None = None,
+    *,
+    may_verify: bool = False,
+) -> list[str]:
+    """Read the items of the open findings again, and describe those that block a fault ``today``.
+
+    With ``may_verify``, ``verify`` runs first if one of its findings would block the fault.
+    """
+
+    def blockers() -> list[Blocker]:
+        status = replace(read_site_status(site.inventory, drills), today=today)
+        return drill_blockers(status, plan.fault, plan.target, plan.blast_radius)
+
     with using_directories(SiteDirectories(drills.parent.parent)):
-        status = read_site_status(inventory, drills)
-    if kind.takes_all_down:
-        blockers = status.decide(Act(kind=COLD_START)).blockers
-    elif kind.reboots and plan.target in inventory.nodes:
-        blockers = status.decide(Act(kind=REBOOT, node=plan.target)).blockers
-    else:
-        names = frozenset({plan.target, *(it.rpartition("/")[2] for it in plan.blast_radius)})
-        blockers = tuple(it for it in status.decide().blockers if it.is_touched_by(names))
-    return [*(describe_problem(it) for it in blockers if it.check != OPEN_FAULT), *status.errors]
+        SiteRecord(site.inventory, drills).reread(site)
+        found = blockers()
+        if may_verify and site.state_readers and any(blocker.needs_verify for blocker in found):
+            verify_again(drills)
+            found = blockers()
+    return [*map(str, found)]
+
+
+def verify_again(drills: Path) -> None:
+    """Run ``verify`` without output. If it fails, the findings stay as they are."""
+    if (inventory := inventory_file()) is None:
+        return
+    options = ("--unattended", f"--inventory={inventory}", f"--drills={drills}")
+    with suppress(OSError, subprocess.TimeoutExpired):
+        subprocess.run(
+            module_command("blackstart", "verify", *options),
+            env=child_environment(),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=VERIFY_TIMEOUT_S,
+            check=False,
+        )
+
+
+def _add_to_record(inventory: Inventory, drills: Path) -> None:
+    """Add a drill to the record. With other directories, the next ``verify`` does that."""
+    if drills.match(str(DRILLS)):
+        with using_directories(SiteDirectories(drills.parent.parent)):
+            SiteRecord(inventory, drills).add_drills()
 
 
 def _confirm(config: pytest.Config, question: str) -> bool:

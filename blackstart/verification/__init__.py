@@ -7,6 +7,8 @@ The entry points are ``run.run_verify`` and ``status.read_site_status``.
 - ``reboots``, ``previous_boot``, ``memory``: judge a reboot against the state kept before it.
 - ``maintenance``: ``--before reboot`` and ``--after reboot``.
 - ``evidence``: which results may close a finding.
+- ``drilled_hosts``: a drill's last reads and boots; ``rereading``, ``repairs``: its losses today.
+- ``blockers``: the findings that refuse a scheduled drill.
 - ``record``: adds a run to the record; ``recall`` reports what is still open in it.
 - ``fixes``, ``slow_hosts``: add sudo to fixes, and a remedy to timeouts.
 - ``request``, ``results``: the options of a run, and its stored result.

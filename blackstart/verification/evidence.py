@@ -10,6 +10,7 @@ from pathlib import Path
 
 from blackstart.checking.fixes import join_fixes, with_shell_comment
 from blackstart.hoststate.model import HostState
+from blackstart.linux.systemd import quote_units
 from blackstart.model.applicability import DUE_CHECKS
 from blackstart.model.fault_table import kind_of
 from blackstart.model.finding import (
@@ -28,7 +29,9 @@ from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.declarations import declaring_section
 from blackstart.reports.findings.deficiency import (
+    CAUSE_GONE,
     NEWLY_HIDDEN,
+    OWNER,
     TOLD_WHEN_WRONG,
     VERIFY,
     Deficiency,
@@ -37,6 +40,7 @@ from blackstart.reports.findings.deficiency import (
     run_of_verify,
 )
 from blackstart.reports.findings.drill_losses import is_still_lost
+from blackstart.verification.observation import ItemReading
 from blackstart.verification.races import result_for_record
 
 MAX_BOOTS = 100
@@ -50,7 +54,8 @@ class Evidence:
 
     ``observed`` are the hosts whose boot was compared with that of their stored state, and
     ``accepted`` has each host's items whose loss the owner accepted in this run. ``races`` has
-    the tests of unchanged hosts.
+    the tests of unchanged hosts. ``items`` has what drills have lost, as it is now, by the ID of
+    its finding, and ``accepted_paths`` are those of ``--accept``. A drill is not ``of_verify``.
     """
 
     at: datetime
@@ -61,6 +66,9 @@ class Evidence:
     observed: Collection[str] = ()
     accepted: Mapping[str, Collection[str]] = field(default_factory=dict)
     races: Mapping[str, RaceTest] = field(default_factory=dict)
+    items: Mapping[str, ItemReading] = field(default_factory=dict)
+    accepted_paths: Collection[str] = ()
+    of_verify: bool = True
 
 
 def running_items(state: HostState) -> set[str]:
@@ -75,9 +83,16 @@ def running_items(state: HostState) -> set[str]:
 
 
 def apply_evidence(book: Book, evidence: Evidence, inventory: Inventory, drills: Path) -> Book:
-    """Return the record with a run of ``verify`` added."""
+    """Return the record with the observations of one run added."""
     known = {(it.host, it.boot_id) for it in book.boots}
     judge = _Judge(evidence, inventory, drills, known)
+    book = book.model_copy(update={"findings": tuple(map(judge.with_reading, book.findings))})
+    if not evidence.of_verify:
+        # The drill's journal has its verdicts, also on a boot that another run saw meanwhile.
+        own = {(boot.host, boot.boot_id) for boot in evidence.boots.values()}
+        others = tuple(boot for boot in book.boots if (boot.host, boot.boot_id) not in own)
+        findings = tuple(map(judge.close_if_disproved, book.findings))
+        return book.model_copy(update={"findings": findings, "boots": others})
     earlier = _by_check(book.open_findings)
     run = run_of_verify(map(_as_tracked, evidence.findings), evidence.at, whole=evidence.whole)
     results = {key: judge.qualify(key, it, earlier.get(key)) for key, it in run.said.items()}
@@ -146,7 +161,7 @@ def _affects_any(item: Deficiency, services: Collection[str]) -> bool:
 
 def _start_command(item: str) -> str:
     if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
-        return f"systemctl start {shlex.quote(item)}"
+        return f"systemctl start {quote_units(item)}"
     if item.startswith("/"):
         return with_shell_comment(
             f"mount {shlex.quote(item)}", "name its source, if it is not in fstab"
@@ -270,6 +285,31 @@ class _Judge:
                 touches=item.results[0].touches,
             )
 
+    def with_reading(self, finding: Deficiency) -> Deficiency:
+        """Return a drill's open finding in the state in which this run has found its item."""
+        at, reading = self.evidence.at, self.evidence.items.get(finding.id)
+        latest = max(filter(None, (finding.seen, finding.checked, finding.repaired)))
+        if finding.source == VERIFY or finding.closed is not None or at < latest:
+            return finding
+        if finding.item in self.evidence.accepted_paths and not finding.is_of_twins:
+            return finding.closed_at(at, OWNER)
+        return finding if reading is None else self._apply_reading(finding, reading)
+
+    def _apply_reading(self, finding: Deficiency, reading: ItemReading) -> Deficiency:
+        """Note a repair, or withdraw one whose cause is back or that a boot has disproved."""
+        at = self.evidence.at
+        finding = finding.with_details(works=reading.works).model_copy(update={"checked": at})
+        unrepaired = finding.model_copy(update={"repaired": None, "repaired_by": ""})
+        if finding.repaired_by == CAUSE_GONE and not reading.is_cause_gone:
+            return unrepaired
+        if not reading.works:
+            boot = self.evidence.boots.get(finding.target)
+            if boot and finding.repaired and boot.at > finding.repaired and self._is_new(boot):
+                return unrepaired.with_details(retest_failed=True)
+        elif reading.is_cause_gone and not (finding.repaired or finding.details.retest_failed):
+            return finding.repaired_at(at, CAUSE_GONE)
+        return finding
+
     def close_if_disproved(self, item: Deficiency) -> Deficiency:
         """Close the failure of a twin or a drill if a later boot of that host lost nothing.
 
@@ -285,7 +325,7 @@ class _Judge:
             needs_power_cut = any(it.harms for it in item.results)
         else:
             host = details.targets[0] if details.targets else ""
-            applies = self._is_repeated_by_boot(item, host)
+            applies = not self._needs_drill(item) and self._is_repeated_by_boot(item, host)
             needs_power_cut = details.fault != "reboot"
         if not applies or host not in self.evidence.states or self._has_loss(host):
             return item
@@ -298,12 +338,20 @@ class _Judge:
             and self._is_new(boot)
             and not _affects_any(item, boot.started_later)
         ):
-            return item.closed_at(self.evidence.at, "an observed reboot")
+            return item.closed_at(self.evidence.at, boot.drill or "an observed reboot")
         twin = [it for it in self.evidence.findings if it.is_of_twin and it.target == host]
         verdicts = {it.verdict for it in twin if it.severity is Severity.CRITICAL}
         if item.source != VERIFY and verdicts == {Verdict.PASS}:
             return item.closed_at(self.evidence.at, "a twin")
         return item
+
+    def _needs_drill(self, finding: Deficiency) -> bool:
+        """Return whether neither a twin nor a boot in this run may close a real drill's finding."""
+        if finding.is_of_twins:
+            return False
+        reading = self.evidence.items.get(finding.id)
+        needs_owner = finding.details.retest_failed and not finding.repaired
+        return needs_owner or not self.evidence.of_verify or bool(reading and not reading.works)
 
     def _is_reachable_again(self, item: Deficiency) -> bool:
         """Return whether a host that ``--after reboot`` could not reach had not rebooted at all."""

@@ -31,11 +31,14 @@ def path_of_key(host: str, key: str) -> str:
 def of_that_reboot(result: Assessment, good: GoodState, now: datetime) -> Assessment:
     """Remove what came back from a judged reboot and was changed later."""
     if good.missing is None:
-        return result
+        if good.suspects is None:
+            return result
+        good = good.without_confirmation().model_copy(update={"missing": good.suspects})
+    missing = good.missing or ()
     new = new_losses(result, good)
     losses = (loss for loss in result.losses if loss not in new or _has_given_up(loss, good, now))
-    parts = {key.partition("/")[0] for key in good.missing}
-    unread = (it for it in result.unread if it.key in parts or _is_open(it, good.missing))
+    parts = {key.partition("/")[0] for key in missing}
+    unread = (it for it in result.unread if it.key in parts or _is_open(it, missing))
     return replace(result, losses=tuple(losses), unread=tuple(unread))
 
 
@@ -46,6 +49,9 @@ def _has_given_up(loss: Loss, good: GoodState, now: datetime) -> bool:
         return False
     if problem.ended_s is not None:
         return now - timedelta(seconds=problem.ended_s) <= good.confirm_at
+    if good.is_of_drill:  # the drill saw it stay up, so only a crash counts, and no removal
+        has_crashed = problem.looping or problem.after == "failed"
+        return has_crashed and now <= good.confirm_at + CONFIRMING_RUN
     return problem.looping or now <= good.confirm_at + CONFIRMING_RUN
 
 

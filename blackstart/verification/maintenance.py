@@ -53,7 +53,9 @@ def neighbours_read_before(node: str, memories: Mapping[str, HostMemory]) -> lis
     return [host for host, it in memories.items() if host != node and it.at and it.at >= since]
 
 
-def check_accepted(paths: Iterable[str], memories: Mapping[str, HostMemory]) -> None:
+def check_accepted(
+    paths: Iterable[str], memories: Mapping[str, HostMemory], of_drills: Iterable[str] = ()
+) -> None:
     """Raise ``UsageError`` unless each path of ``--accept`` names an open loss."""
     known = {
         path_of_key(host, key)
@@ -61,6 +63,7 @@ def check_accepted(paths: Iterable[str], memories: Mapping[str, HostMemory]) -> 
         for good in memory.good
         for key in good.missing or ()
     }
+    known.update(filter(None, of_drills))
     for path in paths:
         if path not in known:
             choices = f"choose from: {join_first_names(sorted(known))}"

@@ -16,14 +16,15 @@ from blackstart.loader.stored import load_record
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.subjects import hosts_with_login
+from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import exclusive_lock
 from blackstart.runtime.directories import VERIFIED, site_path, user_state_directory
 from blackstart.runtime.redaction import without_secrets
 from blackstart.safety.private import private_directory, write_private
 
-FORMAT = 3
-"""Format 2 lacks the clusters, and format 1 also the neighbours and confirmations.
+FORMAT = 4
+"""Format 3 lacks the drills, 2 also the clusters, and 1 also the neighbours and confirmations.
 
 All these fields have defaults.
 """
@@ -56,6 +57,8 @@ class GoodState(Record):
         stopped: The services that the owner has stopped or removed.
         packages: The package with which each of those was removed.
         beside: The reboot, if it was that of another host.
+        suspects: If a drill has read the host since the reboot, the keys of what was missing then.
+        is_of_drill: Whether a drill has judged the reboot, and has the findings about its losses.
     """
 
     snapshot: Snapshot
@@ -66,6 +69,8 @@ class GoodState(Record):
     stopped: tuple[str, ...] = ()
     packages: dict[str, str] = Field(default_factory=dict)
     beside: NeighbourReboot | None = None
+    suspects: tuple[str, ...] | None = None
+    is_of_drill: bool = False
 
     def without_confirmation(self) -> GoodState:
         """Return this state as it is kept only for what is missing."""
@@ -80,13 +85,33 @@ class PlannedReboot(Record):
     run_began: AwareDatetime | None = None
 
 
+class DrillVerdict(Record):
+    """A drill's verdict on a host, which is also that on a boot between these times."""
+
+    drill: str
+    began: AwareDatetime
+    ended: AwareDatetime
+    verdict: Verdict
+
+    def applied_to(self, boot: ObservedBoot) -> ObservedBoot:
+        """Return a boot that another run has judged. If it is the drill's, a failure stays one."""
+        if not self.began <= boot.at <= self.ended:
+            return boot
+        if self.verdict is not Verdict.FAIL:
+            return boot.model_copy(update={"drill": self.drill})
+        failed = f"; it failed in the drill {self.drill}"
+        texts = {"summary": boot.summary + failed, "brief": boot.brief + failed}
+        return boot.model_copy(update={"drill": self.drill, "verdict": Verdict.FAIL, **texts})
+
+
 class HostMemory(Record):
-    """Everything that ``verify`` remembers about one host.
+    """Everything that the record has about one host.
 
     Attributes:
         boot: Its last judged reboot.
         services: Since when each has been seen running.
         pinned: Its state from before the reboot of another host, until that has been judged.
+        drill: The last drill in which it may have booted.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
@@ -97,6 +122,7 @@ class HostMemory(Record):
     planned: PlannedReboot | None = None
     services: dict[str, AwareDatetime] = Field(default_factory=dict)
     pinned: Snapshot | None = None
+    drill: DrillVerdict | None = None
 
     @property
     def is_starting(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 from pydantic import AwareDatetime, Field
@@ -13,6 +14,7 @@ from blackstart.model.coverage import Coverage
 from blackstart.model.finding import CAME_BACK, Breaks, Finding, Severity
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
+from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.verification.memory import HostMemory
 
 
@@ -24,6 +26,7 @@ class ObservationRequest(Record):
         accepted: The paths of the losses that ``--accept`` names.
         planned: The node of ``--before reboot``.
         began: The start of the run, which is the time of every state that it stores.
+        expected: The open findings of the ``drills``, whose items are read again.
     """
 
     memories: dict[str, HostMemory] = Field(default_factory=dict)
@@ -32,6 +35,15 @@ class ObservationRequest(Record):
     accepted: tuple[str, ...] = ()
     planned: str = ""
     began: AwareDatetime = Field(default_factory=lambda: datetime.now(UTC))
+    expected: tuple[Deficiency, ...] = ()
+    drills: Path = Path()
+
+
+class ItemReading(Record):
+    """The present state of what a drill has lost."""
+
+    works: bool
+    is_cause_gone: bool = False
 
 
 class HostObservation(Record):
@@ -56,6 +68,8 @@ class Observations(Record):
     hosts: dict[str, HostObservation] = Field(default_factory=dict)
     errors: dict[str, str] = Field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
+    items: dict[str, ItemReading] = Field(default_factory=dict)
+    """The items of the expected findings, by ID."""
     views: dict[str, View] | None = Field(default=None, exclude=True)
     """What each machine reports about its clusters, if that was read."""
     known_clusters: tuple[Cluster, ...] = Field(default=(), exclude=True)

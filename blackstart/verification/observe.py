@@ -21,6 +21,7 @@ from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_logi
 from blackstart.model.verdict import Verdict
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.runner import ProbeRunner
+from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.verification.neighbours import Neighbourhood, without_repeated_losses
 from blackstart.verification.observation import (
     HostObservation,
@@ -29,6 +30,7 @@ from blackstart.verification.observation import (
     came_back_finding,
 )
 from blackstart.verification.reboots import HostObserver, startup_s
+from blackstart.verification.rereading import read_items
 from blackstart.verification.services import service_findings, services_to_ask
 
 
@@ -123,8 +125,28 @@ def observe_site(
     errors = {host: str(error) for host, error in failures.items()}
     unread = _unread_findings(neighbourhood, failures, reachable)
     services = _ask_services(site, errors, _startup_left_s(request, seen))
-    observations = Observations(hosts=seen, errors=errors, findings=(*unread, *services))
+    expected = [finding for finding in request.expected if finding.target not in errors]
+    items = read_items(site, request.drills, expected)
+    for finding in expected:
+        is_down = finding.id in items and not items[finding.id].works
+        is_accepted = finding.item in request.accepted
+        if is_down and not is_accepted and finding.item and finding.target in rebooted:
+            seen[finding.target] = _with_missing_item(seen[finding.target], finding)
+    observations = Observations(
+        hosts=seen, errors=errors, findings=(*unread, *services), items=items
+    )
     return _with_clusters(site, request, observations)
+
+
+def _with_missing_item(seen: HostObservation, finding: Deficiency) -> HostObservation:
+    """Fail a boot after which a drill's loss is still missing, because it is still expected."""
+    boot = seen.memory.boot
+    if boot is None or boot.drill or boot.at < finding.seen or seen.memory.is_starting:
+        return seen
+    text = f"; {finding.subject}, which a drill lost, is still missing"
+    update = {"verdict": Verdict.FAIL, "summary": boot.summary + text, "brief": boot.brief + text}
+    memory = seen.memory.model_copy(update={"boot": boot.model_copy(update=update)})
+    return seen.model_copy(update={"memory": memory})
 
 
 def _with_clusters(site: Site, request: ObservationRequest, seen: Observations) -> Observations:

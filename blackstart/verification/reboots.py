@@ -29,7 +29,7 @@ from blackstart.pace import paced
 from blackstart.verification import losses, stops
 from blackstart.verification.boot_summary import judge_boot, started_late
 from blackstart.verification.losses import CONFIRM_AFTER, UNREAD_FOR
-from blackstart.verification.memory import GoodState, HostMemory, Snapshot
+from blackstart.verification.memory import DrillVerdict, GoodState, HostMemory, Snapshot
 from blackstart.verification.moved_guests import with_departed_guests
 from blackstart.verification.observation import HostObservation, came_back_finding
 from blackstart.verification.previous_boot import Boot, PreviousBoot, read_boot, read_previous_boot
@@ -104,6 +104,7 @@ class _Judged:
     """What the comparisons with a host's good states have shown so far."""
 
     boot: ObservedBoot | None
+    drill: DrillVerdict | None
     kept: list[GoodState] = field(default_factory=list)
     findings: dict[tuple[str, ...], Finding] = field(default_factory=dict)
     accepted: list[Problem] = field(default_factory=list)
@@ -150,7 +151,7 @@ class HostObserver:
         if not self.boot.is_root:
             return None
         memory = memory.in_boot(self.boot.id)
-        judged = _Judged(memory.boot)
+        judged = _Judged(memory.boot, memory.drill)
         open_states = [good for good in memory.good if good.missing != ()]
         for good in open_states:
             self._judge(good, judged)
@@ -200,17 +201,26 @@ class HostObserver:
                 text = f"{host} is still starting after a reboot: {starting[0].reason}"
                 judged.add([came_back_finding(host, Verdict.UNPROVEN, text)])
                 return
-            confirm_at = (good.beside or self.boot).at + CONFIRM_AFTER
-            good = good.model_copy(update={"confirm_at": confirm_at})
+            if good.suspects is None:
+                confirm_at = (good.beside or self.boot).at + CONFIRM_AFTER
+                good = good.model_copy(update={"confirm_at": confirm_at})
         judged.add(losses.loss_findings(result, good, now, is_awaited=self.is_awaited))
         judged.add(stops.stop_findings(result, good))
-        if good.missing is None or losses.new_losses(result, good):
+        is_settled = not accepted and self._settles_boot(result, good, judged.boot)
+        if good.missing is None or losses.new_losses(result, good) or is_settled:
             self._summarise(result, comparer, judged)
         judged.accepted += accepted
         if judged.boot is not None and good.beside is None:
             judged.boot = judged.boot.with_accepted(problem.key for problem in accepted)
         if kept := losses.state_to_keep(good, result, now):
             judged.kept.append(kept)
+
+    def _settles_boot(self, result: Assessment, good: GoodState, boot: ObservedBoot | None) -> bool:
+        """Return whether all that was unreadable after an unproven boot has been read in it now."""
+        if boot is None or boot.verdict is not Verdict.UNPROVEN or boot.accepted:
+            return False
+        is_same = (boot.boot_id, boot.state_at) == (self.boot.id, good.snapshot.at)
+        return is_same and bool(good.missing) and not result.changes.unread
 
     def _summarise(self, result: Assessment, comparer: _Comparer, judged: _Judged) -> None:
         """Record the verdict on a reboot, or correct it for a service that has given up since."""
@@ -219,6 +229,8 @@ class HostObserver:
             judged.beside[good.beside.host] = result.coverage
             judged.moves[good.beside.host] = result.changes.moves
             return
+        if good.suspects is not None and judged.boot and judged.boot.state_at > good.snapshot.at:
+            return  # a drill has booted the host again since that reboot
         budget_s = boot_budget_s(self.inventory, result.host)
         boot = judge_boot(
             result,
@@ -229,6 +241,8 @@ class HostObserver:
             late=started_late(result.before, result.after, budget_s),
             outages=time_boot(comparer.readings, budget_s),
         )
+        if judged.drill is not None:
+            boot = judged.drill.applied_to(boot)
         if judged.boot is not None and good.missing is not None:
             names = ("verdict", "summary", "brief", "warnings", "coverage", "outages")
             corrected = {name: getattr(boot, name) for name in names}

@@ -104,6 +104,8 @@ def next_steps(
     else:
         return (f"last seen {age}, and not shown to be fixed; to close it: {close}",)
     what = "all races of this host" if len(item.details.races) > 1 else "it"
+    if item.checked is not None:
+        age += f", and last read {format_age(item.checked, now)}"
     repair = [repair_step([item])] if item.source != VERIFY and item.blocks else []
     return f"seen in {method} {age}; test it again: {again}", *repair, f"or close {what}: {close}"
 

@@ -1,4 +1,7 @@
-"""Add a run of ``verify`` to the record of a site, or of hosts without an inventory."""
+"""Add observations to the record of a site, or of hosts without an inventory.
+
+``verify``, the watch, twins and drills all add theirs to a ``SiteRecord``, as ``Evidence``.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,9 @@ from functools import partial
 from itertools import product
 from pathlib import Path
 
+from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, UsageError
+from blackstart.loader.stored import UnusableFile
 from blackstart.model.finding import CAME_BACK, Finding
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login
@@ -23,10 +28,13 @@ from blackstart.reports.findings.book import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.findings.deficiency import OWNER, VERIFY, Deficiency
+from blackstart.reports.findings.deficiency import ON_TWINS, OWNER, VERIFY, Deficiency
+from blackstart.reports.findings.drill_runs import read_summary, time_span
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.verification import recall
+from blackstart.verification.drilled_hosts import drilled_hosts
 from blackstart.verification.evidence import Evidence, apply_evidence
+from blackstart.verification.losses import path_of_key
 from blackstart.verification.memory import (
     HostMemory,
     memory_file,
@@ -34,8 +42,12 @@ from blackstart.verification.memory import (
     read_memory,
     update_memory,
 )
+from blackstart.verification.observation import ItemReading
+from blackstart.verification.rereading import of_real_drills, read_items
 
 HOST_FINDINGS = "findings.json"
+MAX_NEW_DRILLS = 10
+"""How many drills' host states one run adds, if an earlier version has left more."""
 
 
 @dataclass
@@ -66,8 +78,54 @@ class SiteRecord:
             return self._named_findings_file(host)
         return findings_file(self.drills, self.inventory.site)
 
+    def add_drills(self) -> None:
+        """Add the drills that have ended: their findings, their boots and their last reads.
+
+        A drill's directory is its evidence, so any later run completes this after a crash.
+        """
+        if self.hosts or self.inventory.rack is not None or not self.drills.is_dir():
+            return
+        try:
+            update_under_lock(self._findings_file(""), self._with_drilled_hosts)
+        except (BlackstartError, OSError) as error:
+            self.warnings.append(f"the drills could not be added to the record: {error}")
+
+    def _with_drilled_hosts(self, book: Book) -> Book:
+        book = self._with_drills(book)
+        real = (name for name in book.drills if not name.endswith(ON_TWINS))
+        for name in [name for name in real if name > book.states_until][-MAX_NEW_DRILLS:]:
+            if summary := read_summary(self.drills / name):
+                hosts = [*drilled_hosts(self.inventory, self.drills, summary)]
+                for host in hosts:
+                    with suppress(UnusableFile):  # ``read_memories`` reports it
+                        update_memory(self._memory_file(host.name), host.update)
+                states = {host.name: host.after.state for host in hosts if host.after}
+                boots = {host.name: host.boot for host in hosts if host.boot}
+                evidence = Evidence(time_span(summary)[1], (), states, boots, of_verify=False)
+                book = apply_evidence(book, evidence, self.inventory, self.drills)
+            book = book.model_copy(update={"states_until": name})
+        return book
+
+    def expected_items(self) -> tuple[Deficiency, ...]:
+        """Return the open findings of real drills, whose items a run should read again."""
+        with suppress(BlackstartError, OSError):  # ``add`` and the status report it
+            if not self.hosts:
+                return of_real_drills(
+                    self._with_drills(read(self._findings_file(""))).open_findings
+                )
+        return ()
+
+    def reread(self, site: Site) -> Mapping[str, ItemReading]:
+        """Read the expected items again, add their states to the record, and return them."""
+        began = datetime.now(UTC)
+        if items := read_items(site, self.drills, self.expected_items()):
+            evidence = Evidence(began, (), items=items, of_verify=False)
+            self._update(self._findings_file(""), evidence, {})
+        return items
+
     def read_memories(self) -> dict[str, HostMemory]:
         """Return what is remembered of each host, without the losses that the owner has closed."""
+        self.add_drills()
         memories = {}
         for host in hosts_with_login(self.inventory):
             try:
@@ -81,13 +139,15 @@ class SiteRecord:
         return memories
 
     def closed_paths(self, memories: Mapping[str, HostMemory]) -> list[str]:
-        """Return the single losses that the owner has closed since their host was last read."""
+        """Return the single losses that the owner has closed, and that are still remembered."""
         return [
             loss.item
             for host, memory in memories.items()
-            if memory.good
+            for good in memory.good
+            if good.missing and good.judged_at
             for loss in self._losses(host)
-            if loss.item and loss.closed_by == OWNER and memory.at and loss.seen > memory.at
+            if loss.closed_by == OWNER and loss.seen >= good.judged_at
+            if loss.item in (path_of_key(host, key) for key in good.missing)
         ]
 
     def _all_losses_closed_at(self, host: str) -> datetime | None:

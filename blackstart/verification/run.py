@@ -117,7 +117,8 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     named, began = site.named, datetime.now(UTC)
     record = SiteRecord(site.inventory, request.drills, named.typed if named else "")
     observe = _what_to_observe(request, record, began)
-    check_accepted(request.accepted, observe.memories if observe else {})
+    known = observe or ObservationRequest()
+    check_accepted(request.accepted, known.memories, (finding.item for finding in known.expected))
     check = cache(partial(_check, request, observe))
     if request.after is not None:  # the checks wait for the services that a twin is compared with
         check()
@@ -278,6 +279,8 @@ def _what_to_observe(
         accepted=(*request.accepted, *record.closed_paths(memories)),
         planned=request.planned_node or "",
         began=began,
+        expected=record.expected_items() if request.keeps_state else (),
+        drills=record.drills.absolute(),
     )
 
 
@@ -320,16 +323,29 @@ def _add_to_record(  # noqa: PLR0913
         began,
         [it for it in found if not _is_of_one_run(it)],
         _states(read),
-        {host: it.memory.boot for host, it in hosts.items() if it.memory.boot},
+        {boot.host: boot for boot in _boots_to_record(read.observations)},
         whole=not request.only_own,
         observed=hosts.keys(),
         accepted={host: seen.accepted for host, seen in hosts.items()},
         races={test.host: test for test in races if not test.is_of_change},
+        items=read.observations.items,
+        accepted_paths=request.accepted,
     )
     memories = {host: seen.memory for host, seen in hosts.items()}
     if request.planned_node:
         memories = with_planned_reboot(memories, request.planned_node, began)
     return [*record.add(evidence, memories), *filter(_is_of_one_run, found)]
+
+
+def _boots_to_record(seen: Observations) -> Iterator[ObservedBoot]:
+    """Yield each host's latest boot, but that of a drill only if its verdict has changed."""
+    for observed in seen.hosts.values():
+        boot, drill = observed.memory.boot, observed.memory.drill
+        is_corrected = (
+            boot and drill and boot.drill == drill.drill and boot.verdict != drill.verdict
+        )
+        if boot and (is_corrected or not boot.drill):
+            yield boot
 
 
 def _with_remedies(found: list[Finding], request: VerifyRequest, run: Upgrading) -> list[Finding]:
@@ -376,7 +392,8 @@ def _with_observed_boots(
         return expected
     hosts = hosts_that_boot(inventory, Occasion.from_operation(act))
     boots = (it.memory.boot for host, it in seen.hosts.items() if host in hosts)
-    observed, forecast = tuple(filter(None, boots)), expected.forecast
+    observed = tuple(boot for boot in boots if boot and not boot.drill)
+    forecast = expected.forecast
     if forecast is not None:
         outages = (boot.outages for boot in observed if boot.outages)
         forecast = with_observed_services(forecast, outages)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.errors import BlackstartError
@@ -29,6 +29,7 @@ class SiteStatus:
         last: The latest run of ``verify``.
         findings: Its results, updated with later drills, closed findings and open faults.
         errors: The stored files that cannot be read; each is also an unproven finding.
+        today: The day on which acceptances must be valid, if it is not the present one.
     """
 
     inventory: Inventory
@@ -37,10 +38,11 @@ class SiteStatus:
     findings: tuple[Finding, ...]
     errors: tuple[str, ...]
     now: datetime
+    today: date | None = None
 
     def decide(self, act: Act | None = None) -> Decision:
         """Return today's decision for an operation, or for any."""
-        return decide(self.findings, act, self.inventory, self.now.date())
+        return decide(self.findings, act, self.inventory, self.today or self.now.date())
 
 
 def result_file(site: str, *, only_own: bool = False, of_change: bool = False) -> Path:

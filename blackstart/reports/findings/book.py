@@ -166,6 +166,15 @@ def closed_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
     return book.model_copy(update={"findings": tuple(findings)})
 
 
+def repaired_by_owner(book: Book, ids: Collection[str], at: datetime) -> Book:
+    """Mark open findings as repaired."""
+    findings = (
+        finding.repaired_at(at, OWNER) if finding.id in ids and not finding.closed else finding
+        for finding in book.findings
+    )
+    return book.model_copy(update={"findings": tuple(findings)})
+
+
 def load_current_findings(drills: Path, site: str, inventory: Inventory | None = None) -> Book:
     """Return a site's findings including its latest drills, without writing anything."""
     return with_new_runs(read(findings_file(drills, site)), drills, inventory=inventory)

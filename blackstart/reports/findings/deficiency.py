@@ -157,6 +157,11 @@ class Deficiency(Record):
         return is_unrepaired and self.severity is Severity.CRITICAL
 
     @property
+    def subject(self) -> str:
+        """The name of what failed, such as ``nginx.service`` or ``ports/80/tcp``."""
+        return self.item.split("/", 2)[-1].removeprefix("units/") or self.target
+
+    @property
     def cause(self) -> str:
         """The problem as it was found, without the fix."""
         return self.problem.replace(f"; {self.fix}", "") if self.fix else self.problem
@@ -164,16 +169,15 @@ class Deficiency(Record):
     @property
     def present_problem(self) -> str:
         """The problem in words that are true in the present state."""
-        subject = self.item.split("/", 3)[-1] or self.target
         found = f'the drill of {self.seen:%Y-%m-%d} reported "{self.cause}"'
         if self.state is FindingState.REPAIRED:
-            return f"{subject} is repaired, and awaits its retest; {found}"
+            return f"{self.subject} is repaired, and awaits its retest; {found}"
         if self.state is not FindingState.RUNNING:
             return self.problem
         doubt = "its cause is not known to be repaired"
         if self.details.retest_failed:
-            doubt = "a retest has failed"
-        return "; ".join(filter(None, (f"{subject} works now, but {doubt}", found, self.fix)))
+            doubt = "a retest has failed, so you must confirm its repair"
+        return "; ".join(filter(None, (f"{self.subject} works now, but {doubt}", found, self.fix)))
 
     def describe(self, now: datetime) -> str:
         """Return the present problem with the age of that knowledge."""

@@ -21,10 +21,10 @@ from blackstart.model.text import join_with_and
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import VerifyResult
 from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import ON_TWINS
+from blackstart.reports.findings.deficiency import ON_TWINS, Deficiency, FindingState
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
-from blackstart.reports.history.record import History, Line
+from blackstart.reports.history.record import Attempt, History, Line, open_failures
 from blackstart.reports.history.verifications import Verifications, describe_problem
 from blackstart.reports.titles import drill_title
 
@@ -82,14 +82,12 @@ class Status:
 
     @cached_property
     def standing(self) -> History:
-        """The history without the failed drills whose findings are all closed or accepted."""
-        tracked = {it.source for it in self.book.findings}
-        urgent = open_critical_findings(self.book, self.inventory, self.today)
-        settled = tracked - {it.source for it in urgent}
+        """The history without the failed drills whose findings no longer block."""
 
         def unsettled(lines: Sequence[Line], suffix: str = "") -> Iterator[Line]:
             for line in lines:
-                if line.deciding_drill.verdict is not FAIL or line.scenario + suffix not in settled:
+                failures, source = open_failures(line.attempts), line.scenario + suffix
+                if not failures or any(self._still_blocks(own.drill, source) for own in failures):
                     yield line
                 elif line.newest_decided_drill.verdict is PASS:
                     others = tuple(item for item in line.attempts if item.verdict is not FAIL)
@@ -98,6 +96,28 @@ class Status:
         past = self.history
         lines, twins = tuple(unsettled(past.lines)), tuple(unsettled(past.twins, ON_TWINS))
         return past.model_copy(update={"lines": lines, "twins": twins})
+
+    def _still_blocks(self, drill: str, source: str) -> bool:
+        """Return whether a failed drill has a blocking finding, or none that could be settled."""
+        findings = self.book.findings_of(drill)
+        failed_later = {boot.host for boot in self.book.boots if boot.drill == drill}
+        if failed_later and not findings:
+            return any(
+                own.check == CAME_BACK and own.target in failed_later for own in self.blockers
+            )
+        # Earlier formats name only the first and the last drill of a finding.
+        findings = findings or tuple(own for own in self.book.findings if own.source == source)
+        return not findings or any(finding in self._blocking for finding in findings)
+
+    @cached_property
+    def _blocking(self) -> tuple[Deficiency, ...]:
+        return open_critical_findings(self.book, self.inventory, self.today)
+
+    def _awaited_retests(self) -> str:
+        count = sum(finding.state is FindingState.REPAIRED for finding in self.book.findings)
+        return {0: "", 1: "1 repair awaits its retest"}.get(
+            count, f"{count} repairs await a retest"
+        )
 
     @property
     def blockers(self) -> tuple[Finding, ...]:
@@ -153,6 +173,8 @@ class Status:
         else:
             text = f"{subject} booted{', some' * (len(set(methods)) > 1)} as a twin"
             detail += ". A twin does not test the hardware."
+        if retests := self._awaited_retests():
+            word, text, detail = "GO", retests, ""
         if count := sum(
             not it.acceptance_reason(self.inventory, self.today) for it in self.book.open_findings
         ):
@@ -209,7 +231,7 @@ class Status:
                     FAIL,
                     "FAIL",
                     f"{title} failed",
-                    line.deciding_drill.qualified_reason,
+                    self._present_reason(line.deciding_drill),
                     of_drills=True,
                 )
             elif line.verdict is FAIL:
@@ -218,6 +240,14 @@ class Status:
             elif line.verdict is UNPROVEN:
                 text = f"{title} has no result"
                 yield Headline(UNPROVEN, "UNPROVEN", text, line.newest_drill.reason, of_drills=True)
+
+    def _present_reason(self, failure: Attempt) -> str:
+        """Return why a drill failed or, once that has changed, what still blocks."""
+        findings = self.book.findings_of(failure.drill)
+        blocking = [finding for finding in findings if finding in self._blocking]
+        if blocking and any(finding.state is not FindingState.FAILING for finding in findings):
+            return blocking[0].present_problem
+        return failure.qualified_reason
 
     def _failed_twin_drill_headlines(self) -> Iterator[Headline]:
         for line in sorted(
@@ -231,14 +261,14 @@ class Status:
             line.scenario for line in self.history.lines if line.deciding_drill.verdict is FAIL
         }
         failing |= {line.scenario + ON_TWINS for line in self.history.failed_twins}
-        urgent = open_critical_findings(self.book, self.inventory, self.today)
+        urgent = self._blocking
         for word, state, found in (
             ("CRITICAL", "critical and open", [it for it in urgent if it.source not in failing]),
             ("OVERDUE", "overdue", overdue_findings(self.book, self.inventory, self.today)),
         ):
             if found:
                 count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"
-                detail = "On twins: " * found[0].is_of_twins + found[0].problem
+                detail = "On twins: " * found[0].is_of_twins + found[0].present_problem
                 yield Headline(FAIL, word, f"{count} {state}", detail)
 
     def _power_forecast_headlines(self) -> Iterator[Headline]:
@@ -251,7 +281,8 @@ class Status:
             yield Headline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
         unproven = [host for host in self.hosts if host.verdict is UNPROVEN]
         if not any(host.results for host in self.hosts):
-            yield Headline(UNPROVEN, "UNPROVEN", "No host has been verified or rebooted yet")
+            text = "No host has been verified or rebooted yet"
+            yield Headline(UNPROVEN, "UNPROVEN", self._awaited_retests() or text)
         elif unproven:
             reason = next((it.result.reason for it in unproven if it.result), "")
             text = f"{_format_hosts_with_verb([it.name for it in unproven])} not known to come back"

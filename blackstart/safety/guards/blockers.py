@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from blackstart.runtime.invocation import blackstart_command
 from blackstart.safety.guards.base import Pass, Request
+
+MAX_NAMED = 3
 
 
 @dataclass(slots=True)
@@ -14,10 +17,13 @@ class NoKnownBlocker:
     name: str = "blockers"
 
     def refuse(self, request: Request) -> str | Pass | None:
-        """Return the first blocker, if it refuses the drill."""
+        """Return the first blockers with their remedies, if they refuse the drill."""
         blockers = request.terms.blockers(request.plan)
         if not blockers:
             return None
         if not request.terms.refuse_blockers:
             return Pass("open blockers are only a warning without --refuse-blockers")
-        return f"{blockers[0]}; fix or accept that, or add --waive {self.name}=REASON"
+        named = [*blockers[:MAX_NAMED]]
+        if others := len(blockers) - len(named):
+            named.append(f"{others} more; see: {blackstart_command('findings list')}")
+        return f"{'; also '.join(named)}; or add --waive {self.name}=REASON"

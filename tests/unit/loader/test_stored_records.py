@@ -76,16 +76,16 @@ def test_loader_distinguishes_missing_damaged_newer_and_unreadable_files(read):
 @pytest.mark.parametrize(
     ("file", "read", "write", "formats"),
     [
-        (MEMORY, read_memory, lambda record: update_memory(MEMORY, lambda _: record), (1, 3)),
-        (BEFORE_UPGRADE, load_state, lambda record: save_state(BEFORE_UPGRADE, record), (2, 4)),
-        (WATCH, read_watch, write_state, (2, 3)),
+        (MEMORY, read_memory, lambda record: update_memory(MEMORY, lambda _: record), (1, 4)),
+        (BEFORE_UPGRADE, load_state, lambda record: save_state(BEFORE_UPGRADE, record), (2, 5)),
+        (WATCH, read_watch, write_state, (2, 4)),
         (
             FINDINGS,
             book.read,
             lambda record: book.update_under_lock(
                 FINDINGS, lambda _: book.with_new_runs(record, Path("drills"))
             ),
-            (2, 5),
+            (2, 6),
         ),
     ],
 )
@@ -95,7 +95,10 @@ def test_released_file_is_rewritten_in_the_new_format_with_its_content(
     old = read(file)
     write(old)
     assert (old.format, json.loads(file.read_text())["format"]) == formats
-    assert read(file).model_dump(exclude={"format"}) == old.model_dump(exclude={"format"})
+    added = {"format": True, "findings": {"__all__": {"item", "original_id", "fix"}}}
+    assert read(file).model_dump(exclude=added) == old.model_dump(exclude=added)
+    if file == FINDINGS:
+        assert [own.id for own in read(file).findings] == [own.id for own in old.findings]
 
 
 def test_released_host_state_shows_a_loss_but_raises_no_false_alarm(released):
@@ -169,7 +172,7 @@ def test_site_of_the_release_without_clusters_opens_whole():
         old = read_memory(file)
         update_memory(file, lambda memory: memory)
         new = read_memory(file)
-        assert (old.format, new.format) == (2, 3)
+        assert (old.format, new.format) == (2, 4)
         assert new.model_dump(exclude={"format"}) == old.model_dump(exclude={"format"})
         assert assess(file.stem, old.latest.state, new.latest.state).results() == []
 

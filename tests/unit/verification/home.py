@@ -200,16 +200,21 @@ class Home:
         self.reads += 1
         return self.host(name).state()
 
-    def run_checks(self, _checks, target, *_, observe, act, **__):
-        inventory, clock = target.inventory, SystemClock()
-        site = SimpleNamespace(
+    def site(self, inventory):
+        clock = SystemClock()
+        return SimpleNamespace(
+            runner=SimpleNamespace(forget=lambda _: None),
             inventory=inventory,
             clock=clock,
             cluster_views=None,
+            guest_readers={},
             state_readers={name: StateReader(None, name) for name in ("nas", *self.neighbours)},
             greetings={name: partial(self.read_boot, None, name) for name in inventory.nodes},
             probes=lambda: ProbeRunner(probes_for(inventory, Path, None), clock, 1.0),
         )
+
+    def run_checks(self, _checks, target, *_, observe, act, **__):
+        site = self.site(target.inventory)
         seen = observe_site(site, observe, {}, lambda _: None) if observe else Observations()
         wrong = sorted(self.running & self.disabled)
         found = [finding("other"), finding(ENABLED), *self.more]
@@ -241,10 +246,9 @@ class Home:
 
 
 @contextmanager
-def scripted_home(path):
-    home = Home(path)
+def scripted_home(path, kind=Home):
+    home = kind(path)
     home.declare()
-    connected = SimpleNamespace(runner=SimpleNamespace(forget=lambda _: None))
     replacements = {
         "verification.run.run_checks": home.run_checks,
         "verification.reboots.read_boot": home.read_boot,
@@ -258,7 +262,7 @@ def scripted_home(path):
         "cli.verify.read_named": home.read_named,
         "cli.verify_reboot.boot_budget_s": lambda *_: 0.0,
         "monitoring.watch.verifying.run_verify": home.run_verify,
-        "wiring.connect": lambda *_, **__: nullcontext(connected),
+        "wiring.connect": lambda inventory, **_: nullcontext(home.site(inventory)),
         "probes.runner.RETRY_PAUSES_S": (0.0,),
         **{
             f"verification.reboots.{it}": 0.0

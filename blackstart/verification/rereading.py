@@ -1,0 +1,115 @@
+"""Read again the items that drills have lost, so that their findings know the present."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import partial
+from pathlib import Path
+
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import UsageError
+from blackstart.hoststate.compare import compare
+from blackstart.hoststate.comparison import Comparison, Rules, rules_for
+from blackstart.hoststate.model import HostState
+from blackstart.hoststate.read import READ_S, StateReader
+from blackstart.hoststate.tolerances import path_of
+from blackstart.invariants.came_back import NAME as CAME_BACK
+from blackstart.model.observed import Observed
+from blackstart.model.subjects import AT_ONCE, subjects_of
+from blackstart.probes.base import ProbeResult
+from blackstart.probes.runner import ProbeRunner
+from blackstart.reports.findings.deficiency import VERIFY, Deficiency
+from blackstart.reports.findings.drill_losses import concerns_any, lost_paths, stored_states
+from blackstart.verification.observation import ItemReading
+from blackstart.verification.repairs import is_cause_gone
+
+_PROBED = {
+    "services-answer": "service",
+    "names-resolve": "dns",
+    "mounts-answer": "mount",
+    "hosts-return": "node",
+    "guests-boot": "guest",
+    "maas-answers": "maas",
+}
+"""The kind of subject that is probed for the targets of each invariant."""
+
+
+def of_real_drills(findings: Iterable[Deficiency]) -> tuple[Deficiency, ...]:
+    """Return the findings whose items were lost on the real site in a drill."""
+    return tuple(own for own in findings if own.source != VERIFY and not own.is_of_twins)
+
+
+def read_items(site: Site, drills: Path, findings: Sequence[Deficiency]) -> dict[str, ItemReading]:
+    """Return the present state of each finding's item by ID, without those that cannot be read."""
+    if not findings or not site.state_readers:
+        return {}
+    readers = {**site.state_readers, **(site.guest_readers or {})}
+    by_host: dict[str, list[Deficiency]] = {}
+    for finding in findings:
+        if finding.claim == CAME_BACK and finding.target in readers:
+            by_host.setdefault(finding.target, []).append(finding)
+    reads = {
+        host: partial(_read_host, readers[host], rules_for(site.inventory, host), drills, own)
+        for host, own in by_host.items()
+    }
+    readings = _probe_items(site, findings)
+    for result in gather(reads, workers=AT_ONCE, timeout_s=2 * READ_S).values():
+        if isinstance(result, dict):
+            readings |= result
+    return readings
+
+
+def _read_host(
+    reader: StateReader, rules: Rules, drills: Path, findings: Sequence[Deficiency]
+) -> dict[str, ItemReading]:
+    """Repeat each drill's own requests, because a plain read would not ask for what is gone."""
+    readings = {}
+    for drill in dict.fromkeys(finding.details.drill for finding in findings):
+        before, after = stored_states(drills, drill, reader.host)
+        if before is None:
+            continue
+        now = reader.read(before, last=True)
+        for finding in (own for own in findings if own.details.drill == drill):
+            if reading := judge_item(finding, before, after, now, rules):
+                readings[finding.id] = reading
+    return readings
+
+
+def judge_item(
+    finding: Deficiency, before: HostState, after: HostState | None, now: HostState, rules: Rules
+) -> ItemReading | None:
+    """Return what a host's present state shows about a loss, or ``None`` if it shows nothing."""
+    host, paths = finding.target, lost_paths(finding, before, after)
+    changes = compare(before, now, rules)
+    if Comparison(before, now).booting:
+        return None
+    works = not concerns_any((*changes.lost, *changes.pending), host, paths)
+    parts = (getattr(now, path.split("/")[2], None) for path in paths)
+    lacks_part = any(isinstance(part, Observed) and not part.known for part in parts)
+    if works and (lacks_part or concerns_any(changes.unread, host, paths)):
+        return None
+    is_repaired = after is not None and any(
+        path_of(host, loss) == finding.item and is_cause_gone(loss, before, after, now)
+        for loss in compare(before, after, rules).lost
+    )
+    return ItemReading(works=works, is_cause_gone=is_repaired)
+
+
+def _probe_items(site: Site, findings: Sequence[Deficiency]) -> dict[str, ItemReading]:
+    declared = {subject.name for subject in subjects_of(site.inventory)}
+    subjects = {
+        finding.id: name
+        for finding in findings
+        if (name := f"{_PROBED.get(finding.claim)}/{finding.target}") in declared
+    }
+    try:
+        probes = site.probes() if subjects else None
+    except UsageError:  # the checks and the guards report a reference that cannot be resolved
+        return {}
+    answers = probes.ask_once({*subjects.values()}) if isinstance(probes, ProbeRunner) else {}
+    return {
+        finding_id: ItemReading(works=answer.ok)
+        for finding_id, name in subjects.items()
+        if isinstance(answer := answers.get(name), ProbeResult)
+    }
