@@ -20,7 +20,7 @@ from blackstart.model.stopped_boot import (
     waits_for_login,
 )
 from blackstart.pace import paced
-from blackstart.runtime.redaction import mask_log_line, without_secrets
+from blackstart.runtime.redaction import mask_log_line, mask_output
 from blackstart.safety.terms import Note, NoteKind
 
 LOOK_S = 5.0
@@ -154,7 +154,7 @@ class Consoles:
         """Stop recording, and save each console log in the drill's directory."""
         while self._machines:
             host, machine = self._machines.popitem()
-            self.log.save(f"console-{host}.log", without_secrets(machine.recording.end()))
+            self.log.save(f"console-{host}.log", mask_output(machine.recording.end()))
 
 
 def _stuck_boot_message(host: str, machine: _MachineConsole) -> str:

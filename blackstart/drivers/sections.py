@@ -24,6 +24,7 @@ from blackstart.errors import Rejected, TimedOut
 from blackstart.model.cause import Cause, timeout_cause
 from blackstart.model.observed import Observed
 from blackstart.pace import paced_seconds
+from blackstart.runtime.redaction import mask_output
 
 KILL_AFTER_S = 1
 LOGIN_S = paced_seconds(15)
@@ -365,6 +366,6 @@ def _section_error(
     if hidden := next((line for line in lines if line.startswith(NO_RIGHT)), None):
         return hidden
     if status not in section.statuses:
-        text = " ".join(" ".join(stderr).split())
+        text = " ".join(mask_output("\n".join(stderr)).split())
         return f"exit {status}{': ' if text else ''}{text[:200]}"
     return next((line[-200:] for line in stderr if _DENIED.fullmatch(line)), None)

@@ -23,6 +23,7 @@ from blackstart.model.steps import Change
 from blackstart.model.undo import COMPOSE, Redeploy
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.redaction import mask_output
 
 BITE_S = paced(30.0)
 WIPE_TIMEOUT_S = paced(60.0)
@@ -115,7 +116,7 @@ class GuestStop(HostFault):
             site.deadmen.renew(plan.deadman)
             result = site.runner.run(self.target, wipe_command(again), timeout_s=WIPE_TIMEOUT_S)
             if not result.ok:
-                said = result.stderr.strip() or f"exit {result.exit_code}"
+                said = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
                 raise Rejected(
                     f"{self.target}: the containers of {name} could not be removed: {said}"
                 )

@@ -27,6 +27,7 @@ from blackstart.model.inventory import ComposeProject
 from blackstart.model.text import join_first
 from blackstart.model.undo import Redeploy
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_output
 
 # --- Reading the containers of all Compose projects with one command.
 #
@@ -115,7 +116,7 @@ def run_on_guest(site: Site, guest: str, question: str, what: str) -> str:
     """Run a command on a guest and return its output. Raises ``Rejected`` if it fails."""
     result = site.runner.run(guest, question, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        said = result.stderr.strip() or f"exit {result.exit_code}"
+        said = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
         raise Rejected(f"{guest}: could not determine {what}: {said}")
     return result.stdout
 
@@ -336,7 +337,7 @@ def _read_definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, 
             again.guest, compose_config_command(again), timeout_s=LOOK_TIMEOUT_S
         )
     if not result.ok:
-        said = (result.stderr.strip().splitlines() or [f"exit {result.exit_code}"])[-1]
+        said = (mask_output(result.stderr).strip().splitlines() or [f"exit {result.exit_code}"])[-1]
         raise Rejected(
             f"{again.guest}: {name} could not be redeployed, because Compose rejects its "
             f"definition: {said}; fix the definition until this prints nothing: {again.compose} "

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import pairwise
 
 from blackstart.drivers import sections
@@ -18,6 +19,7 @@ from blackstart.hoststate.changes import Problem, join_first_names
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import HostState
 from blackstart.model.printable import printable
+from blackstart.runtime.echoes import LEFT_OUT, without_excerpts
 from blackstart.runtime.redaction import mask_log_line
 
 MOST_OWNERS = 40
@@ -56,22 +58,53 @@ def log_script(owner: str, before: HostState) -> str:
     """Return the script that prints the log of a unit or of ``container KEY``; none for others."""
     if not owner.startswith("container "):
         is_unit = re.fullmatch(r"\S+\.(service|mount|socket|timer|path|automount)", owner)
-        return (
-            _SH("unit", UNIT=shlex.quote(owner), NAME=shlex.quote(_stem(owner))) if is_unit else ""
-        )
+        return _service_script(owner, "systemd") if is_unit else ""
     key = owner.removeprefix("container ")
     if (cluster := before.kubernetes.value) and cluster.log_command(key):
         return ""  # the state has the reason and the last line of a pod
     docker = (before.containers.value or {}).get(key)
-    engine, name = ("docker", docker.name) if docker else ("podman", key)
-    return _SH("container", ENGINE=engine, NAME=shlex.quote(name))
+    return _service_script(docker.name, "docker") if docker else _service_script(key, "podman")
 
 
 def read_logs(
     runner: CommandRunner, host: str, owners: Sequence[str], before: HostState
 ) -> dict[str, list[str]]:
     """Return the distinct log messages of each unit or container, as far as they can be read."""
-    scripts = {it: log_script(it, before) for it in owners[:MOST_OWNERS]}
+    scripts = {owner: log_script(owner, before) for owner in owners[:MOST_OWNERS]}
+    logs = {}
+    for owner, lines in _run_scripts(runner, host, scripts).items():
+        parse = partial(messages, of_unit=not owner.startswith("container "))
+        # Once a line has lost words, ``relevant_lines`` cannot recognise it as an old error.
+        logs[owner] = parse(
+            [
+                cleaned
+                for line, cleaned in zip(lines, clean_lines(lines), strict=True)
+                if LEFT_OUT not in cleaned or not is_known("".join(parse([line])), owner, before)
+            ]
+        )
+    return logs
+
+
+def read_failure_reason(runner: CommandRunner, host: str, name: str, manager: str) -> str:
+    """Return the log line that best explains why a service is down; nothing if none can be read.
+
+    ``manager`` is ``systemd``, ``docker`` or ``podman``.
+    """
+    lines = _run_scripts(runner, host, {name: _service_script(name, manager)}).get(name, ())
+    log = messages(clean_lines(lines), of_unit=manager == "systemd")
+    return _with_details(best_line(log), log)
+
+
+def _service_script(name: str, manager: str) -> str:
+    if manager == "systemd":
+        return _SH("unit", UNIT=shlex.quote(name), NAME=shlex.quote(_stem(name)))
+    return _SH("container", ENGINE=manager, NAME=shlex.quote(name))
+
+
+def _run_scripts(
+    runner: CommandRunner, host: str, scripts: Mapping[str, str]
+) -> dict[str, Sequence[str]]:
+    """Return the output of each script that is not empty; nothing if the host cannot be read."""
     wanted = {
         owner: sections.shell_section(f"log{number}", 60, script)
         for number, (owner, script) in enumerate(scripts.items())
@@ -82,13 +115,13 @@ def read_logs(
         answers = (
             sections.run(runner, host, [*wanted.values()], timeout_s=timeout_s) if wanted else {}
         )
-        return {
-            owner: messages(
-                [*map(clean, answers[it.name].lines)], of_unit=not owner.startswith("container ")
-            )
-            for owner, it in wanted.items()
-        }
+        return {owner: answers[section.name].lines for owner, section in wanted.items()}
     return {}
+
+
+def clean_lines(lines: Sequence[str]) -> list[str]:
+    """Apply ``clean`` to consecutive lines, and reduce those that were copied from a file."""
+    return [clean(line) for line in without_excerpts(lines)]
 
 
 def clean(line: str) -> str:

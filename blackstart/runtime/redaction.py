@@ -3,7 +3,7 @@
 ``blackstart.secrets`` registers each secret that it resolves. A server may echo what it was sent (a
 proxy's debug page, or MAAS rejecting a signature), so every error text goes through ``redact``.
 Secrets in the output of hosts can be recognised only by their form, so evidence goes through
-``without_secrets``.
+``without_secrets``, and a program's log or error text through ``mask_output``.
 """
 
 from __future__ import annotations
@@ -15,10 +15,11 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
 
+from blackstart.runtime.echoes import LEFT_OUT, without_echoes, without_excerpts
+
 SHORTEST = 4
 """The minimum length of a secret. Removing shorter ones from text would reveal them."""
 REDACTED = "<secret>"
-LEFT_OUT = "<left out>"
 
 _known: set[str] = set()
 
@@ -47,7 +48,7 @@ _NAMED = (
     r"(?:pass(?:word|wd|phrase|code)|(?<!not )pass|pwd|secret|token|psk|credentials?"
     r"|(?:api|access|private|preshared|secret|auth)[_-]?key)"
 )
-_VALUE = r"""(?:"[^"]*"|'[^']*'|[^\s,;&"']+)"""
+_VALUE = rf"""(?:"[^"]*"|'[^']*'|{LEFT_OUT}|[^\s,;&"']+)"""
 _PASSWORD_OPTIONS = {
     r"ipmitool": "Pky",
     r"mosquitto_(?:pub|sub|rr)|sqlcmd|zip|unzip": "P",
@@ -62,9 +63,10 @@ _PASSWORD_OPTIONS = {
 _NEXT_ARGUMENT = r"""(?:["'],\s*|\s*)"""
 """Matches what follows an option in a command line, or in a list of arguments."""
 _ARGUMENT = rf"""(?:"[^"]*"|'[^']*'|{REDACTED}|\S+)"""
+_PRIVATE_KEY = r"-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]*-----|\Z)"
+"""Matches a key in PEM, even without its end."""
 _SHAPES = (
-    # A key in PEM, even without its end.
-    (r"-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]*-----|\Z)", ""),
+    (_PRIVATE_KEY, ""),
     # https://TOKEN@host, //user:PASSWORD@host; the password may contain an @.
     (r"(https?://)[^\s/:@\"']+@", r"\1{}@"),
     (r"(//[^\s/:@\"']*:)[^\s\"']*@", r"\1{}@"),
@@ -182,17 +184,26 @@ _LOGGED_COMMANDS = (
 """Match a logged command. The first group ends with its program, and the rest are its arguments."""
 
 
+def mask_output(text: str) -> str:
+    """Apply ``mask_log_line`` to a program's log or error text, and reduce its excerpts of files.
+
+    Call this before lines are joined or cut, because an excerpt is recognised by its neighbours.
+    """
+    lines = re.sub(_PRIVATE_KEY, REDACTED, redact(text)).split("\n")
+    return "\n".join(map(mask_log_line, without_excerpts(lines)))
+
+
 def mask_log_line(line: str) -> str:
     """Apply ``mask``, and also replace the secrets that logs show without a key.
 
-    These are the arguments of a logged command, the random parts of URLs, and the values that
-    follow the mention of a password or token. An error message that only mentions one, such as a
-    failed login, stays readable.
+    These are the arguments of a logged command, an echoed setting, the random parts of URLs, and
+    the values that follow the mention of a password or token. An error message that only mentions
+    one, such as a failed login, stays readable.
     """
     line = redact(line)
     for command in _LOGGED_COMMANDS:
         line = re.sub(command, rf"\1 {LEFT_OUT}", line)
-    line = re.sub(_REQUEST_TARGET, _mask_request_target, mask(line))
+    line = re.sub(_REQUEST_TARGET, _mask_request_target, mask(without_echoes(line)))
     mention = re.search(_MENTION, line.replace(REDACTED, " " * len(REDACTED)))
     if mention is None:
         return line

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from blackstart.runtime.echoes import without_excerpts
 from blackstart.runtime.redaction import mask_log_line
 
 LAST_LINES, LINE_LENGTH = 4, 240
@@ -31,7 +32,7 @@ def join_last_lines(lines: Iterable[str]) -> str:
 
     A long line is cut between words, because half a secret would not be recognised and masked.
     """
-    plain = (" ".join(_CONTROL.sub(" ", line).split()) for line in lines)
+    plain = without_excerpts([" ".join(_CONTROL.sub(" ", line).split()) for line in lines])
     output = [mask_log_line(line) for line in plain if line and not _NOISE.match(line)]
     kept = list(dict.fromkeys(output[-LAST_LINES:]))
     return " | ".join(

@@ -11,7 +11,7 @@ from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
 from blackstart.model.observed import Observed
-from blackstart.runtime.redaction import mask
+from blackstart.runtime.redaction import mask_log_line
 
 _SH = ShellFile(__file__)
 _LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")
@@ -33,8 +33,8 @@ def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
     for line in filter(None, lines):
         match = _LINE.fullmatch(line)
         if match is None:
-            raise NotUnderstood(line[:80])
-        message = mask(" ".join(_TIMESTAMP.sub("", match[3]).split()))[:_LONGEST]
+            raise NotUnderstood(mask_log_line(line)[:80])
+        message = mask_log_line(" ".join(_TIMESTAMP.sub("", match[3]).split()))[:_LONGEST]
         yield match[2], message, not (match[1] or _ENVIRONMENT_ERROR.search(message))
 
 

@@ -33,6 +33,7 @@ from blackstart.model.host_docker import (
 )
 from blackstart.model.located import Line
 from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.runtime.redaction import mask_output
 
 # --- When a container started, relative to its engine
 
@@ -287,7 +288,7 @@ def parse_daemon_config_error(lines: Lines) -> str:
         case []:
             return ""
         case [line] if line.startswith("refused "):
-            return line.removeprefix("refused ")
+            return mask_output(line.removeprefix("refused "))
     raise ValueError(f"{lines[:1]!r}")
 
 

@@ -41,6 +41,7 @@ from blackstart.model.libvirt_guests import LXC, QEMU, TREES, Connection
 from blackstart.model.observed import propagate_unknown
 from blackstart.model.undo import START_BOUND_S
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_output
 
 # --- What differs between virtual machines and containers
 #
@@ -315,7 +316,8 @@ class LibvirtGuests:
         line = _vitals_script(self._connection_for(node), domain)
         result = self._runner.run(node, line, timeout_s=LOOK_S)
         if not result.ok:
-            raise Rejected(f"{guest}: {result.stderr.strip() or f'exit {result.exit_code}'}")
+            reason = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
+            raise Rejected(f"{guest}: {reason}")
         state, *process = map(str.strip, result.stdout.splitlines() or [""])
         if not state:
             raise Rejected(f"{guest}: the output of virsh has no state")

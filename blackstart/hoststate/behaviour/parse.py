@@ -10,6 +10,7 @@ from blackstart.hoststate.behaviour import templates
 from blackstart.hoststate.behaviour.model import Behaviour, Log, LoggedError, Service
 from blackstart.hoststate.model import UNAVAILABLE
 from blackstart.hoststate.subject import Output, Unknown
+from blackstart.runtime.echoes import without_excerpts
 
 _OUTSIDE_S = 0.7
 
@@ -48,6 +49,7 @@ def _parse_service(fields: Mapping[str, Any]) -> Service:
             first_at = min(times) if len(times) < MOST_TIMES else entry.get("first_at", 0)
             if key in errors:
                 times, first_at = [*times, *errors[key].times], min(first_at, errors[key].first_at)
+            details = map(templates.message_of, entry.get("details", ()))
             errors[key] = LoggedError(
                 source=source,
                 first_at=first_at,
@@ -57,6 +59,6 @@ def _parse_service(fields: Mapping[str, Any]) -> Service:
                 gives_up=templates.gives_up(message),
                 is_of_client=templates.is_of_client(entry["line"]),
                 mentions=templates.mentions_in(message),
-                line=" ".join([message, *map(templates.message_of, entry.get("details", ()))]),
+                line=" ".join(without_excerpts([message, *details])),
             )
     return Service(**{**fields, "logs": logs}, errors=errors, earlier_errors=tuple(sorted(earlier)))

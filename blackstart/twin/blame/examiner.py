@@ -205,7 +205,7 @@ class Examiner:
             self._inquiry.look_around(
                 [line for it in TWIN_SECTIONS for line in answers[it.name].lines]
             )
-            output = {it.name: [*map(clean, answers[it.name].lines)] for it in texts}
+            output = {it.name: _clean_lines(answers[it.name].lines) for it in texts}
             return output, parse_statuses(services, answers)
         return {}, {}
 
@@ -358,6 +358,10 @@ def _waits_for_lost_units(loss: Loss, jobs: Sequence[str], losses: Sequence[Loss
     running = {match[1] for it in jobs if (match := _RUNNING_JOB.fullmatch(it))}
     problems = (problem for it in losses for problem in (it.problem, *it.consequences) if problem)
     return bool(running) and running <= {owner_of(it) for it in problems if it.part in _JOBS}
+
+
+def _clean_lines(lines: Sequence[str]) -> list[str]:
+    return logs.clean_lines([printable(line) for line in lines])
 
 
 def clean(line: str) -> str:

@@ -12,6 +12,7 @@ from blackstart.drivers.ssh.connection import ConnectTimeout
 from blackstart.errors import DriverError, TimedOut, Unproven
 from blackstart.hoststate.assessment import EVIDENCE_LINES
 from blackstart.hoststate.logs import best_line
+from blackstart.runtime.echoes import without_excerpts
 from blackstart.twin import judge
 from blackstart.twin.blame.examiner import clean
 from blackstart.twin.change.model import APPLIES, LOGIN, VARIABLE, Change
@@ -43,7 +44,8 @@ def failure_of(run: Run, change: Change, name: str, new_ports: Collection[int]) 
 
     ``new_ports`` are the twin's TCP ports that the command could not reach.
     """
-    lines, what = lines_of(run), "the script" if change.script else "the command"
+    lines = list(without_excerpts(lines_of(run)))
+    what = "the script" if change.script else "the command"
     evidence = tuple(f"output: {clean(it)}" for it in lines[-EVIDENCE_LINES:])
     if run.exit_code:
         last = lines[-LAST_LINES:]

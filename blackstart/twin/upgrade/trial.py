@@ -12,6 +12,7 @@ from blackstart.errors import DriverError, Unproven
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.read import StateReader
 from blackstart.pace import paced
+from blackstart.runtime.echoes import without_excerpts
 from blackstart.twin.blame.examiner import Examiner, clean
 from blackstart.twin.boot import Outcome
 from blackstart.twin.loss import (
@@ -117,7 +118,9 @@ class UpgradeTrial(ModifyingTrial):
             package,
             f"the upgrade fails in {package}",
             cause="; ".join(map(clean, last)),
-            evidence=tuple(f"dpkg: {clean(line)}" for line in result.output or last),
+            evidence=tuple(
+                f"dpkg: {clean(line)}" for line in without_excerpts(result.output or last)
+            ),
             lack=lack or examiner.lack_of_machine(f"{output}\n{result.kernel_errors}"),
         )
 
