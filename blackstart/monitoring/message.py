@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
+from blackstart.model.inventory import Inventory
+from blackstart.model.questions import repeats_comparison
+from blackstart.model.text import count, join_first
 from blackstart.model.verdict import Verdict, worst
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.gist import MOST, explain_verdict
 from blackstart.reports.drill.summary import Summary, summary_of
+from blackstart.reports.findings.drill_runs import run_of_drill
 
 TITLE, LINE = 150, 300
 """The maximum lengths of a title and of a line; some services reject longer ones."""
+DETAIL = 1500
+"""The maximum length of an indented line, which may end in a command."""
+_OPTION_PATH = re.compile(r"(--inventory|--drills) ('[^']+'|[^\s;]+)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +38,7 @@ def compose_drill_message(
     drills: Sequence[Recorded],
     more: Collection[str] = (),
     slower: Collection[str] = (),
+    inventory: Inventory | None = None,
 ) -> Message:
     """Compose one notification for all drills of a run, with the worst result first.
 
@@ -42,11 +53,12 @@ def compose_drill_message(
     verdict = worst(item.verdict for _, item in by_verdict)
     others = f" (and {len(by_verdict) - 1} more drills)" if len(by_verdict) > 1 else ""
     lines: list[str] = []
+    listed: set[str] = set()
     for recorded, item in by_verdict:
-        lines += _describe_drill(recorded, item)
+        lines += _describe_drill(recorded, item, inventory, listed)
     late = ", slower than usual" if slower and verdict is Verdict.PASS else ""
     simulated = "SIMULATED, proves nothing about the site: " if summary.simulated else ""
-    headline = f"{simulated}{summary.scenario}: {explain_verdict(first, summary)}{late}{others}"
+    headline = f"{simulated}{summary.scenario}: {_headline(first, summary)}{late}{others}"
     lines += (f"slower: {item}" for item in slower)
     return compose_message(verdict, site, headline, [*lines, *more])
 
@@ -56,24 +68,71 @@ def compose_message(
 ) -> Message:
     """Build a notification, shortening the title and each line to the maximum length."""
     title = shorten(f"{verdict.upper()} {site}: {headline}", TITLE)
-    return Message(verdict, title, "\n".join(shorten(line, LINE) for line in lines))
+    body = (shorten(line, DETAIL if line.startswith(" ") else LINE) for line in lines)
+    return Message(verdict, title, "\n".join(body))
 
 
-def _describe_drill(recorded: Recorded, summary: Summary) -> Iterator[str]:
+def _headline(recorded: Recorded, summary: Summary) -> str:
+    """Sum up a drill by what it lost or what refused it; the body has the causes."""
+    explanation = explain_verdict(recorded, summary)
+    if explanation != summary.reason:
+        return explanation
+    if summary.refused:
+        return "the drill was refused, and nothing was changed"
+    missing = (item for host in summary.hosts if host.coverage for item in host.coverage.missing)
+    if lost := dict.fromkeys(item.name for item in missing if item.verdict is Verdict.FAIL):
+        return f"did not recover: {join_first(lost, MOST)}"
+    return explanation
+
+
+def _describe_drill(
+    recorded: Recorded, summary: Summary, inventory: Inventory | None, listed: set[str]
+) -> Iterator[str]:
+    """Yield a drill's lines, without the causes that are already ``listed``, and add its own."""
+    causes = _causes_and_fixes(recorded, summary, inventory)
     simulated = "SIMULATED " if summary.simulated else ""
+    heading = f"{summary.verdict.upper()} {simulated}{summary.scenario}:"
     yield (
-        f"{summary.verdict.upper()} {simulated}{summary.scenario}: "
-        f"{explain_verdict(recorded, summary)}"
+        heading
+        if causes and not summary.open_faults
+        else f"{heading} {_headline(recorded, summary)}"
     )
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
-    if summary.verdict is not Verdict.PASS:
-        problems = summary.judgements_with(summary.verdict)
-        for item in problems[:MOST]:
-            yield f"  {item.name} [{item.target}]: {item.reason}"
-        if len(problems) > MOST:
-            yield f"  and {len(problems) - MOST} more"
-    yield f"  evidence: {recorded.directory}"
+    new = [cause for cause in causes if cause not in listed]
+    for cause in new[:MOST]:
+        listed.add(cause)
+        yield f"  {_OPTION_PATH.sub(_with_absolute_path, cause)}"
+        if causes[cause]:
+            yield f"    fix: {causes[cause]}"
+    if len(new) > MOST:
+        yield f"  and {len(new) - MOST} more"
+    if len(new) < len(causes):
+        yield f"  {count(len(causes) - len(new), 'cause')} as above"
+    yield f"  evidence: {recorded.directory.absolute()}"
+
+
+def _causes_and_fixes(
+    recorded: Recorded, summary: Summary, inventory: Inventory | None
+) -> dict[str, str]:
+    """Return why a drill did not pass. The fix is empty if it is unknown or part of the text."""
+    if summary.verdict is Verdict.FAIL:
+        results = run_of_drill(summary, recorded.directory, inventory).said
+        return {
+            f"{name} [{target}]: {cause.problem.removesuffix(f'; {cause.fix}')}": cause.fix
+            for (name, target), result in results.items()
+            for cause in result.causes.values()
+        }
+    unproven = summary.judgements_with(Verdict.UNPROVEN)
+    own = [item for item in unproven if not repeats_comparison(item)] or unproven
+    reasons = (f"{item.name} [{item.target}]: {item.reason}" for item in own)
+    return dict.fromkeys((*summary.refused, *reasons), "")
+
+
+def _with_absolute_path(option: re.Match[str]) -> str:
+    """Make a printed command independent of the directory in which the drill ran."""
+    path = Path(option[2].strip("'"))
+    return f"{option[1]} {shlex.quote(str(path.absolute()))}" if path.exists() else option[0]
 
 
 def shorten(text: str, max_length: int) -> str:

@@ -117,7 +117,7 @@ def _summarize_drills(inventory: Inventory, drills: Path, recorded: Sequence[Rec
         return compose_message(Verdict.UNPROVEN, inventory.site, headline, lines)
     names = {item.directory.name for item in recorded}
     slower = tuple(_describe_slow_recoveries(inventory, drills, names))
-    return compose_drill_message(inventory.site, recorded, lines, slower)
+    return compose_drill_message(inventory.site, recorded, lines, slower, inventory)
 
 
 def _describe_slow_recoveries(

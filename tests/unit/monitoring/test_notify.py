@@ -91,6 +91,21 @@ def test_drills_of_one_run_are_sent_in_one_notification_with_the_worst_result_fi
     ]
 
 
+def test_notification_has_each_cause_once_with_its_fix_and_absolute_paths(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("home.yaml").touch()
+    reason = f"wiki no longer runs: {'log ' * 90}; on pve1: docker start wiki"
+    evidence = ("if it is intended, add to `tolerate:` the path 'hosts/pve1/containers/wiki'",)
+    loss = failed("came-back", "pve1", reason).model_copy(update={"evidence": evidence})
+    row = failed("containers-run", "on pve1", "lost: wiki")
+    refused = Story(refused=("not-halted: run: blackstart resume --inventory home.yaml",))
+    body = told(Path("drills"), Story(extra=(row, loss)), refused, refused).body
+    assert (body.count("wiki no longer runs"), body.count("lost: wiki")) == (1, 0)
+    assert "    fix: on pve1: docker start wiki" in body.splitlines()
+    assert body.count(f"resume --inventory {tmp_path}/home.yaml") == 1
+    assert body.count(f"evidence: {tmp_path}/drills/") == 3
+
+
 def test_notification_title_puts_an_unreverted_fault_first(tmp_path: Path) -> None:
     found = told(tmp_path, Story(stops_after="fault.injected"))
     assert found.title.startswith(
