@@ -136,7 +136,9 @@ class _ApiOptions:
     "--sudo-password", metavar="REF", help="The sudo password of the hosts: env:NAME or file:/path."
 )
 @click.option(
-    "--compare", metavar="FILE", help="Show what is missing from this inventory; write nothing."
+    "--compare",
+    metavar="FILE",
+    help="Show what this inventory lacks, and what is gone; write nothing.",
 )
 @click.option("--merge", metavar="FILE", help="Add what is missing to this inventory.")
 @click.option(
@@ -199,7 +201,9 @@ def discover(
         alone = proxmox is None and maas is None
         read = NO_HOSTS
         if wanted or left_out:
-            read = read_hosts(wanted, left_out, alone=alone, pvesh=proxmox is None)
+            read = read_hosts(
+                wanted, left_out, alone=alone, pvesh=proxmox is None, warns_of_sudo=True
+            )
         text = _generate_inventory(proxmox, entrance, maas, read, plain_login)
     except Rejected as error:
         # A denied request is normally unproven (exit code 3); for discover it is a failure.
@@ -211,7 +215,8 @@ def discover(
         if declared is None or name not in declared.guests:
             click.echo(f"decide: the guest {name} needs an address in the inventory", err=True)
     if other is not None and declared is not None:
-        click.echo("\n".join(render_comparison(found, declared, other)))
+        source = _read_text(Path(other))
+        click.echo("\n".join(render_comparison(found, declared, other, read, source)))
         if merge is not None:
             _merge_into_file(Path(merge), find_missing_entries(found, declared))
         return
@@ -361,13 +366,15 @@ def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
     return MaasFound(section, host, reserved, tuple(remarks), version, nodes.value or (), services)
 
 
+def _read_text(file: Path) -> str:
+    return file.read_text(encoding_of(file.read_bytes())).removeprefix("\ufeff")
+
+
 def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None:
     """Add new entries to an inventory file atomically. Raises ``UsageError``."""
     if not new:
         return
-    text = add_missing_entries(
-        file.read_text(encoding_of(file.read_bytes())).removeprefix("\ufeff"), new
-    )
+    text = add_missing_entries(_read_text(file), new)
     try:
         parse(text, f"{file} (merged)")
     except InventoryError as error:

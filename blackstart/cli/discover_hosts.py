@@ -67,6 +67,10 @@ GUESTS_S = paced(300.0)
 RESOLVING_S = paced(10.0)
 NAMES_S = paced(20.0)
 MOST_NAMES = 50
+NEEDS_PASSWORD = (
+    "sudo needs a password, so containers and guests may be missing; "  # noqa: S105
+    "run this on a terminal, or add --sudo-password file:PATH"
+)
 Guests = tuple[Domains, Observed[Survey] | None]
 """The guests that a host reports: the ``domains`` and ``cluster`` fields of ``HostFound``."""
 
@@ -170,6 +174,7 @@ def read_hosts(
     *,
     alone: bool = True,
     pvesh: bool = True,
+    warns_of_sudo: bool = False,
 ) -> Hosts:
     """Read all hosts over ssh in parallel.
 
@@ -200,14 +205,15 @@ def read_hosts(
         outside = _external_address_if_local(address) if item.own else None
         here |= {key} if outside else set()
         targets[key] = _build_ssh_target(outside or address, item)
-    answers, guests = _survey_hosts(items, targets, here, pvesh=pvesh)
+    survey = partial(_survey_hosts, pvesh=pvesh, warns_of_sudo=warns_of_sudo)
+    answers, guests = survey(items, targets, here)
     again = {
         key: replace(item, access=item.access.model_copy(update={"user": item.other_user}))
         for key, item in items.items()
         if item.other_user and isinstance(answers[key], KeyRefused)
     }
     second = {key: _build_ssh_target(targets[key].address, item) for key, item in again.items()}
-    other_answers, other_guests = _survey_hosts(again, second, set(), pvesh=pvesh)
+    other_answers, other_guests = survey(again, second, set())
     for key, answer in other_answers.items():
         if not isinstance(answer, KeyRefused):
             items[key], targets[key], answers[key] = again[key], second[key], answer
@@ -242,6 +248,7 @@ def _survey_hosts(
     here: set[str],
     *,
     pvesh: bool,
+    warns_of_sudo: bool,
 ) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Guests]]:
     """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
     over_ssh = SshRunner(targets)
@@ -265,6 +272,9 @@ def _survey_hosts(
         answers |= survey_in_parallel(prompt_for_passwords(with_sudo))
         for login in logins_with_privilege(Privilege.WRONG_PASSWORD, with_sudo):
             click.echo(f"{login.host}: sudo rejected the password of {login.user}", err=True)
+        if warns_of_sudo:
+            for login in logins_with_privilege(Privilege.NEEDS_PASSWORD, with_sudo):
+                click.echo(f"warning: {login.host}: {NEEDS_PASSWORD}", err=True)
         answers = {
             key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
             for key, it in answers.items()

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from blackstart.discover.hosts import ssh_section
+from blackstart.discover.hosts import Hosts, ssh_section
+from blackstart.discover.listeners import describe_closed_services, undeclared_ports
 from blackstart.discover.naming import dump_yaml, one_line
+from blackstart.discover.served import describe_podman_projects, suggest_service
+from blackstart.model.families import bracket_ipv6
 from blackstart.model.hosting import dhcp_hosts, dns_hosts, docker_hosts, maas_hosts
 from blackstart.model.inventory import Guest, Inventory, Node
 from blackstart.model.parts import format_fingerprint
@@ -14,26 +18,34 @@ from blackstart.model.parts import format_fingerprint
 Entries = Mapping[str, Any]
 
 
-def render_comparison(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
+def render_comparison(
+    found: Inventory, declared: Inventory, file: str, hosts: Hosts | None = None, source: str = ""
+) -> Iterator[str]:
     """Yield the output of ``discover --compare``: what the inventory lacks, and what differs.
 
     Entries are matched by name or address, and mounts by host and path. Consents, budgets and other
-    settings that only the user knows are not compared.
+    settings that only the user knows are not compared. ``hosts`` are those that were read over ssh,
+    and ``source`` is the text of the inventory.
     """
-    same = _NameTranslator(found, declared)
+    same, hosts = _NameTranslator(found, declared), hosts or Hosts()
     lacking = [
         line
         for kind, new in find_missing_entries(found, declared).items()
         for line in _render_section(kind, new)
     ]
+    lacking += _describe_unmentioned(hosts, found, declared, source)
+    services = [*_describe_undeclared_services(found, declared, same)]
     name = one_line(file)
-    yield f"# Missing from {name}:" if lacking else f"# {name} has everything that was discovered."
-    yield from lacking
+    if lacking:
+        yield from (f"# Missing from {name}:", *lacking)
+    elif not services:
+        yield f"# {name} has everything that was discovered."
     other = [
         line
         for kind in _KINDS
         for line in _describe_undiscovered_entries(kind, found, declared, same)
     ]
+    other += describe_closed_services(hosts, declared)
     if other:
         yield "# In the inventory, but not discovered:"
         yield from other
@@ -41,7 +53,7 @@ def render_comparison(found: Inventory, declared: Inventory, file: str) -> Itera
     if changed:
         yield "# These addresses differ; decide which is right:"
         yield from changed
-    if services := [*_describe_undeclared_services(found, declared, same)]:
+    if services:
         yield "# To drill these services, add them to their host's entry:"
         yield from services
     if replugged := [*_describe_ups_mismatches(found, declared, same)]:
@@ -199,6 +211,26 @@ def _describe_undiscovered_entries(
         if key not in seen:
             plain_ups = kind[0] == "power" and not declared.supplies[name].feeds
             yield "#   ups" if plain_ups else f"#   {'.'.join(kind)}.{name}"
+
+
+def _describe_unmentioned(
+    hosts: Hosts, found: Inventory, declared: Inventory, source: str
+) -> Iterator[str]:
+    """Yield the ports and Podman projects that the inventory lacks, even as a comment."""
+    same, machines = _NameTranslator(found, declared), _nodes_and_guests(found)
+    suggestions: list[str] = []
+    for own_name, machine in machines.items():
+        name = same(own_name)
+        host = next((item for item in hosts.found if str(machine.address) in item.addresses), None)
+        if host is None:
+            continue
+        yield from (line for line in describe_podman_projects(name, host) if line not in source)
+        for port in undeclared_ports(name, host, declared):
+            if not re.search(rf"{re.escape(bracket_ipv6(host.address))}:{port}\b", source):
+                suggestions += suggest_service(name, host, port)
+    if suggestions:
+        yield "# These ports accept connections. Paste them, and uncomment those that matter:"
+        yield from ("# services:", *suggestions)
 
 
 def _describe_undeclared_services(

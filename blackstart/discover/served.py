@@ -218,6 +218,7 @@ def _render_compose_section(found: HostPlacement) -> Iterator[str]:
     """Yield the running Compose projects; only the user can choose their sentinel files."""
     entries: dict[str, object] = {}
     for item in found.placed:
+        yield from describe_podman_projects(item.name, item.host)
         for name, containers in _running_projects(item.host).items():
             directory = containers[0].directory
             services = sorted({one.service for one in containers})
@@ -249,17 +250,38 @@ def _running_projects(host: HostFound) -> dict[str, list[DockerContainer]]:
     return projects
 
 
+def describe_podman_projects(name: str, host: HostFound) -> Iterator[str]:
+    """Yield a comment for each Compose project that runs in Podman."""
+    for project, containers in (host.seen.podman_projects.value or {}).items():
+        listed = one_line(f"{project} in Podman ({', '.join(containers)})")
+        yield (
+            f"# {name} runs the Compose project {listed}. "
+            "Drills compare it without an entry; `compose:` is only for Docker."
+        )
+
+
+def service_ports(host: HostFound) -> list[int]:
+    """Return the ports of a host that could be declared as services."""
+    ports = {item.port for item in host.seen.listeners.value or ()} - {
+        *_OWN_PORTS,
+        host.access.port,
+    }
+    return [port for port in sorted(ports) if port < _EPHEMERAL and host.listens_on(port)]
+
+
+def suggest_service(name: str, host: HostFound, port: int) -> Iterator[str]:
+    """Yield the commented-out entry of ``services:`` for a port of the host ``name``."""
+    endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", "host": name}
+    return _render_commented_out({f"{name}-{port}": endpoint})
+
+
 def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
     """Yield the listening ports as commented-out services, for the user to choose from."""
     lines: list[str] = []
     for item in found.placed:
-        host = item.host
-        known = _OWN_PORTS | {host.access.port}
-        ports = sorted({it.port for it in host.seen.listeners.value or ()} - known)
-        ports = [port for port in ports if port < _EPHEMERAL and host.listens_on(port)]
+        ports = service_ports(item.host)
         for port in ports[:MOST_PORTS]:
-            endpoint = {"tcp": f"{bracket_ipv6(host.address)}:{port}", "host": item.name}
-            lines += _render_commented_out({f"{item.name}-{port}": endpoint})
+            lines += suggest_service(item.name, item.host, port)
         if len(ports) > MOST_PORTS:
             lines.append(f"#   {item.name} has {len(ports) - MOST_PORTS} more ports open.")
     if lines:
@@ -293,6 +315,7 @@ def _decision_comments(item: HostPlaced, *, has_maas: bool) -> Iterator[str]:
         "listening ports": seen.listeners,
         "mounts": seen.mounted,
         "Docker containers": seen.docker,
+        "Podman containers": seen.podman_projects,
     }
     for what, fact in facts.items():
         if fact.value is None:

@@ -210,13 +210,11 @@ def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
         return (misconfigured_result(thing, f"{access.user} {privilege.value}", fix),)
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
-        if privilege is Privilege.NEEDS_PASSWORD:
-            problem = f"sudo needs a password for {access.user}"
-            return (misconfigured_result(thing, problem, SET_PASSWORD),)
+        problem = f"{access.user} may not read the kernel's journal"
         fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
-        return (
-            misconfigured_result(thing, f"{access.user} may not read the kernel's journal", fix),
-        )
+        if privilege is Privilege.NEEDS_PASSWORD:
+            problem, fix = f"sudo needs a password for {access.user}", SET_PASSWORD
+        return (misconfigured_result(thing, problem, fix),)
     identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
     if not login.root:
         why = (

@@ -16,6 +16,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
+from blackstart.linux.systemd import parse_properties
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(30.0)
@@ -192,8 +193,8 @@ def elapsed_between(calendar: str, start: datetime, end: datetime) -> bool:
 def read_properties(unit: str, *names: str) -> Mapping[str, str]:
     """Return the named properties of a unit, omitting empty ones. Raises ``Unproven``."""
     output = systemctl("show", f"--property={','.join(names)}", unit).stdout
-    pairs = (line.partition("=") for line in output.splitlines())
-    return {name: value for name, _, value in pairs if value not in {"", "n/a"}}
+    pairs = parse_properties(output.splitlines()).items()
+    return {name: value for name, value in pairs if value not in {"", "n/a"}}
 
 
 def systemctl_prefix() -> list[str]:

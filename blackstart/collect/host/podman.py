@@ -15,7 +15,6 @@ from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import (
     NO_RIGHT,
     NotUnderstood,
-    Section,
     ShellFile,
     only_if_path_exists,
     shell_section,
@@ -38,6 +37,10 @@ _FORMAT = shlex.quote(
     "|".join(f"{{{{{field}}}}}" for field in _FIELDS).replace(_REMOVED, f"{_REMOVED}{_DETACHED}")
 )
 _SH = ShellFile(__file__)
+_SCRIPT = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=_FORMAT)
+_PROJECT_FORMAT = shlex.quote('{{.Name}}|{{index .Config.Labels "com.docker.compose.project"}}')
+_PROJECTS_SCRIPT = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=_PROJECT_FORMAT)
+_PATHS = ("/usr/bin/podman", "/usr/local/bin/podman")
 _AGAIN = {"none": (), "always": ("always",), "both": ("always", "unless-stopped")}
 
 
@@ -95,14 +98,10 @@ def read_compose_projects(lines: Lines) -> dict[str, tuple[str, ...]]:
     return projects
 
 
-def _section(name: str, template: str) -> Section:
-    script = _SH("podman", NO_RIGHT=NO_RIGHT, FORMAT=template)
-    section = shell_section(name, 15, script, source="podman inspect")
-    return only_if_path_exists(section, "/usr/bin/podman", "/usr/local/bin/podman")
-
-
-COMPOSE_PROJECTS = _section(
-    "podman_projects",
-    shlex.quote('{{.Name}}|{{index .Config.Labels "com.docker.compose.project"}}'),
+PODMAN = Subject(
+    _parse_facts,
+    (only_if_path_exists(shell_section("podman", 15, _SCRIPT, source="podman inspect"), *_PATHS),),
 )
-PODMAN = Subject(_parse_facts, (_section("podman", _FORMAT),))
+COMPOSE_PROJECTS = only_if_path_exists(
+    shell_section("podman_projects", 15, _PROJECTS_SCRIPT, source="podman inspect"), *_PATHS
+)

@@ -13,6 +13,7 @@ from blackstart.collect.host.machine import parse_container_type
 from blackstart.collect.host.mounts import FSTAB, read_fstab, read_mounted
 from blackstart.collect.host.names import parse_search_domain, read_own_name
 from blackstart.collect.host.network import LISTENING, parse_interfaces
+from blackstart.collect.host.podman import COMPOSE_PROJECTS, read_compose_projects
 from blackstart.collect.host.storage import ETAB, read_exports
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.ups import read_power
@@ -65,6 +66,7 @@ SECTIONS = (
     shell_section("daemons", 10, _DAEMONS, source="systemctl list-units, /proc/net/udp"),
     builtin_section("arp_table", _ARP_TABLE, source="/proc/net/arp"),
     AUTOMOUNTS,
+    COMPOSE_PROJECTS,
     files_section((_FILES,)),
     *(section for section in OF_BOOTS if section.name in _SHARED),
 )
@@ -97,6 +99,7 @@ def parse_survey(host: str, answers: Mapping[str, SectionOutput]) -> HostSurvey:
         power=reader.fact("power", read_power),
         daemons=reader.fact("daemons", _parse_daemons),
         automounts=reader.fact(AUTOMOUNTS.name, read_automounts),
+        podman_projects=reader.fact(COMPOSE_PROJECTS.name, read_compose_projects),
         arp_table=reader.fact(
             "arp_table", lambda lines: dict(line.split() for line in lines if line)
         ),

@@ -63,6 +63,7 @@ def plain(name: str, *addresses: str, **more: str) -> dict[str, str]:
         "daemons": "",
         "arp_table": "",
         "automounts": "",
+        "podman_projects": "",
         "listeners": "00000000:0016",
     }
     return {**said, **more}
@@ -389,6 +390,30 @@ def test_discover_compare_shows_differences_in_both_directions_without_writing(
     pasted = before.partition("nodes")[0] + done.stdout.replace("nodes:\n", first, 1)
     more = parse(pasted, "pasted")
     assert ([*more.nodes], more.mounts["b-srv"].host) == (["first", "b"], "b")
+
+
+def test_discover_compare_lists_added_and_removed_services(tmp_path: Path) -> None:
+    podman = "owner 0 yes always\nwiki_web_1|wiki|\nalone|<no value>|"
+    first = plain(
+        "a", ONE, listeners="00000000:0050\n00000000:1F90\n00000000:01BB", podman_projects=podman
+    )
+    file, answers = tmp_path / "home.yaml", tmp_path / "host0/said"
+    with site(tmp_path, {ONE: first}) as home:
+        text = home.all().stdout
+        file.write_text(
+            f"{text}services:\n  links: {{tcp: '{ONE}:80'}}\n  far: {{tcp: '{TWO}:80'}}\n"
+            f"  shop: {{http: 'https://{ONE}/', host: a}}\n"
+        )
+        same = home.all("--compare", str(file)).stdout
+        (answers / "listeners").write_text("00000000:0328\n00000000:1F90\n00000000:01BB")
+        (answers / "podman_projects").write_text(f"{podman}\nblog_db_1|blog|")
+        changed = home.all("--compare", str(file)).stdout
+    assert "a runs the Compose project wiki in Podman (wiki_web_1)" in text
+    assert same == f"# {file} has everything that was discovered.\n"
+    assert re.findall(r"tcp: (.+)", changed) == [f"{ONE}:808"]
+    assert re.findall(r"services\.(.+)", changed) == [f"links: nothing listens on {ONE}:80"]
+    assert re.findall(r"project (\w+)", changed) == ["blog"]
+    assert "has everything" not in changed
 
 
 def test_discover_merge_adds_new_entries_and_keeps_every_existing_line(tmp_path: Path) -> None:
