@@ -78,7 +78,7 @@ def _headline(recorded: Recorded, summary: Summary) -> str:
     if explanation != summary.reason:
         return explanation
     if summary.refused:
-        return "the drill was refused, and nothing was changed"
+        return "refused, so nothing was changed"
     missing = (item for host in summary.hosts if host.coverage for item in host.coverage.missing)
     if lost := dict.fromkeys(item.name for item in missing if item.verdict is Verdict.FAIL):
         return f"did not recover: {join_first(lost, MOST)}"
