@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
@@ -92,11 +93,11 @@ def _run_guards(item: pytest.Item, fault: str, site: Site) -> Iterator[Obstacle]
         yield Obstacle(key=f"{item.name} consent", text=text)
         return
     terms = terms_of(item, is_unattended=True)
-    terms = replace(
-        terms,
-        blockers=partial(open_blockers, site.inventory, terms.drills),
-        refuse_blockers=item.config.getoption("refuse_blockers"),
-    )
+    due = item.config.getoption("outlook_at")
+    if item.config.getoption("refuse_blockers"):
+        day = datetime.fromtimestamp(due, UTC).date()
+        blockers = partial(open_blockers, site, terms.drills, today=day, may_verify=True)
+        terms = replace(terms, blockers=blockers, refuse_blockers=True)
     names = DATED_GUARDS | PERSISTENT_GUARDS
     if (plan := _recorded_plan(site.inventory, terms)) is not None:
         names |= {"witness"}
@@ -107,7 +108,7 @@ def _run_guards(item: pytest.Item, fault: str, site: Site) -> Iterator[Obstacle]
         elif kind_of(fault).takes_all_down:
             plan = replace(plan, consent_required_from=tuple(site.inventory.nodes))
     now = Request(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
-    then = replace(now, site=replace(site, clock=_ClockAt(item.config.getoption("outlook_at"))))
+    then = replace(now, site=replace(site, clock=_ClockAt(due)))
     for guard in (guard for guard in GUARDS if guard.name in names):
         is_dated = guard.name in DATED_GUARDS
         (answer,) = run_guards(then if is_dated else now, [guard])

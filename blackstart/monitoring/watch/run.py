@@ -237,7 +237,7 @@ def _observe_site(
 
 def _read_record(inventory: Inventory) -> Book | None:
     try:
-        return load_current_findings(site_path(DRILLS), inventory.site)
+        return load_current_findings(site_path(DRILLS), inventory.site, inventory)
     except (BlackstartError, OSError) as error:
         click.echo(f"could not check for reboots and overdue findings: {error}", err=True)
         return None

@@ -62,7 +62,7 @@ def schedule(*words, **fields):
     )
 
 
-def record_passes(scenario, fault, count, **strength):
+def record_drills(scenario, fault, count, failure=None, **strength):
     plan = FaultPlan(fault, "box", Reversibility.SELF_HEALING, (), (), parameters={KEY: strength})
     for number in range(count):
         journal = Journal(Path(f"reports/drills/{number}"), SystemClock())
@@ -78,7 +78,9 @@ def record_passes(scenario, fault, count, **strength):
         journal.write(STEP, **strength)
         journal.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
         journal.write("fault.closed", fault=fault, target="box")
-        journal.write("drill.end", verdict="pass")
+        if failure:
+            journal.write("judgement", name="own", target="box", verdict="fail", reason=failure)
+        journal.write("drill.end", verdict="fail" if failure else "pass")
         journal.close()
 
 
@@ -87,16 +89,23 @@ def obstacles(*words, due=NOW):
 
 
 def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_remedies():
-    record_passes("test_node_reboot[box]", "reboot", 2)
+    record_drills("test_node_reboot[box]", "reboot", 2)
     consent, practised = obstacles("-k", "test_node_reboot[box]", due=NOW + timedelta(days=8))
     assert "extend `until:`" in consent
     assert "2 of 3 attended passes" in practised
     assert practised.endswith("blackstart schedule run weekly")
 
 
+def test_open_finding_is_named_with_the_command_that_marks_it_repaired():
+    record_drills("test_node_reboot[box]", "reboot", 1, failure="the queue is stuck")
+    _, blocker = obstacles("-k", "test_node_reboot[box]")
+    assert "the queue is stuck" in blocker
+    assert "blackstart findings repaired " in blocker
+
+
 def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_code():
     Path("test_mine.py").write_text(SCENARIO)
-    record_passes("test_own", "cpu-load", 3, values={"duration": 90}, defaults={"duration": 60})
+    record_drills("test_own", "cpu-load", 3, values={"duration": 90}, defaults={"duration": 60})
     assert obstacles("test_mine.py") == []
     (stronger,) = obstacles("test_mine.py", "--set", "duration=5m")
     assert "0 of 3 attended passes with at least duration=5m" in stronger
