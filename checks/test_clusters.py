@@ -15,11 +15,13 @@ from blackstart.helpers.clusters import (
     MemberLossOutcome,
     cluster_evidence,
     expect_no_ruling_with_outcome,
+    expect_redundancy,
     find_cluster_problems,
     is_reported_by_proxmox_check,
     is_reported_by_redundancy_check,
     judge_clusters_for_reboot,
     require_cluster_views,
+    unjudged_cluster_software,
 )
 
 pytestmark = pytest.mark.check
@@ -57,17 +59,21 @@ def test_clusters_outlive_the_host(
 ) -> None:
     """Each cluster has enough members on other hosts to keep working without this one.
 
-    Notes: Unproven if that depends on members that cannot be seen.
+    Notes: Also fails if it would depend on a member that shows no evidence of its health. Unproven
+    if it depends on members that cannot be seen, or on cluster software that is not judged.
     """
     require_cluster_views([machine], cluster_views, facts)
-    rulings = judge_clusters_for_reboot(machine, clusters, inventory, facts)
+    gaps = unjudged_cluster_software(machine, cluster_views, inventory, facts)
+    rulings = judge_clusters_for_reboot(machine, clusters, inventory, facts, skip_if_none=not gaps)
     rulings = [
         ruling for ruling in rulings if not is_reported_by_redundancy_check(ruling, inventory)
     ]
-    expect_no_ruling_with_outcome(rulings, MemberLossOutcome.NOT_REDUNDANT)
-    if unseen := [ruling for ruling in rulings if ruling.outcome is MemberLossOutcome.UNSEEN]:
-        fixes = dict.fromkeys(ruling.fix for ruling in unseen)
-        raise Unproven("; ".join(ruling.text for ruling in unseen), fix="; ".join(fixes))
+    expect_redundancy(rulings)
+    unseen = [ruling for ruling in rulings if ruling.outcome is MemberLossOutcome.UNSEEN]
+    fixes = dict.fromkeys(gaps, "check that software's own status before you begin")
+    fixes = {ruling.text: ruling.fix for ruling in unseen} | fixes
+    if fixes:
+        raise Unproven("; ".join(fixes), fix="; ".join(dict.fromkeys(fixes.values())))
 
 
 @pytest.mark.claim(severity="warning", breaks="redundancy")

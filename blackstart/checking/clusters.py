@@ -10,6 +10,7 @@ from blackstart.checking import expect, value_of
 from blackstart.checking.accepting import omit_accepted_unless_all
 from blackstart.clusters.kinds import proxmox
 from blackstart.clusters.rules import Damage, MemberLossOutcome, Ruling, join_names, rulings_for
+from blackstart.clusters.software import describe_unjudged
 from blackstart.model.act import REBOOT, Act
 from blackstart.model.cluster import Cluster, View
 from blackstart.model.facts import SiteFacts
@@ -39,16 +40,26 @@ def judge_clusters_for_reboot(
     clusters: Sequence[Cluster],
     inventory: Inventory,
     facts: SiteFacts,
+    *,
+    skip_if_none: bool = True,
 ) -> list[Ruling]:
     """Return what a node's reboot would do to each cluster; skip the check if it affects none."""
     rulings = rulings_for(clusters, impact(Act(kind=REBOOT, node=node), inventory, facts).hosts)
-    if not rulings:
+    if skip_if_none and not rulings:
         pytest.skip(f"neither {node} nor a guest on it belongs to a cluster")
     if node in proxmox_cluster_members(inventory):
         rulings = [ruling for ruling in rulings if not _has_quorum_checks(ruling)]
-    if not rulings:
+    if skip_if_none and not rulings:
         pytest.skip(f"the quorum checks cover {node}, and it belongs to no other cluster")
     return rulings
+
+
+def unjudged_cluster_software(
+    node: str, views: ClusterViewsByHost, inventory: Inventory, facts: SiteFacts
+) -> list[str]:
+    """Return a sentence for each cluster software of a node or its guests that is not judged."""
+    known = {name: view.value for name, view in views.items() if view.value}
+    return describe_unjudged(known, impact(Act(kind=REBOOT, node=node), inventory, facts).hosts)
 
 
 def _has_quorum_checks(ruling: Ruling) -> bool:
@@ -80,13 +91,24 @@ def is_reported_by_redundancy_check(ruling: Ruling, inventory: Inventory) -> boo
     return is_covered or name.startswith(NEVER_DOWN)
 
 
+def expect_redundancy(rulings: Iterable[Ruling]) -> None:
+    """Fail the check if a cluster would stop, or depend on a member without evidence of health."""
+    _expect_none(
+        ruling
+        for ruling in rulings
+        if ruling.is_unconfirmed or ruling.outcome is MemberLossOutcome.NOT_REDUNDANT
+    )
+
+
 def expect_no_ruling_with_outcome(
     rulings: Iterable[Ruling], outcome: MemberLossOutcome, *, harms: tuple[str, ...] | None = None
 ) -> None:
     """Fail the check if a ruling has this outcome. Each cluster can be accepted by itself."""
-    failed = omit_accepted_unless_all(
-        (ruling for ruling in rulings if ruling.outcome is outcome), lambda it: it.cluster.key
-    )
+    _expect_none((ruling for ruling in rulings if ruling.outcome is outcome), harms)
+
+
+def _expect_none(rulings: Iterable[Ruling], harms: tuple[str, ...] | None = None) -> None:
+    failed = omit_accepted_unless_all(rulings, lambda ruling: ruling.cluster.key)
     expect(
         not failed,
         "; ".join(ruling.text for ruling in failed),

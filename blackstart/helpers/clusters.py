@@ -3,10 +3,12 @@
 from blackstart.checking.clusters import (
     cluster_evidence,
     expect_no_ruling_with_outcome,
+    expect_redundancy,
     is_reported_by_proxmox_check,
     is_reported_by_redundancy_check,
     judge_clusters_for_reboot,
     require_cluster_views,
+    unjudged_cluster_software,
 )
 from blackstart.checking.high_availability import (
     failover_targets,
@@ -40,6 +42,7 @@ __all__ = [
     "cluster_evidence",
     "declared_guest_clusters",
     "expect_no_ruling_with_outcome",
+    "expect_redundancy",
     "failover_targets",
     "find_cluster_problems",
     "guest_resources_missing_on_node",
@@ -58,6 +61,7 @@ __all__ = [
     "require_cluster_views",
     "restart_after_ha_error_command",
     "service_by_critical_guest",
+    "unjudged_cluster_software",
     "unshared_mount_points",
     "why_survivors_would_not_fence",
     "would_migrate_guests_at_shutdown",

@@ -11,6 +11,8 @@ from blackstart.clusters.rules import (
     members_on_machines,
     rulings_for,
 )
+from blackstart.clusters.software import describe_unjudged
+from blackstart.hoststate.cluster_states import states_by_machine
 from blackstart.hoststate.kubernetes.views import describe_single_replicas, describe_unread_pods
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.startup.clients import Client
@@ -57,14 +59,26 @@ def describe_surviving(clusters: Iterable[Cluster], down: Collection[str]) -> tu
 
 
 def describe_clusters(
-    clusters: Iterable[Cluster],
+    clusters: Sequence[Cluster],
     down: Collection[str],
     inventory: Inventory,
     states: Mapping[str, HostState],
 ) -> tuple[str, ...]:
     """Return the notes about the site's clusters before these machines go down."""
+    views = {
+        machine: view
+        for host, state in states.items()
+        for machine, own in states_by_machine(inventory, host, state).items()
+        if (view := own.cluster_view.value)
+    }
     return (
         *describe_surviving(clusters, down),
+        *(
+            ruling.text
+            for ruling in rulings_for(clusters, down)
+            if ruling.outcome is MemberLossOutcome.UNSEEN
+        ),
+        *describe_unjudged(views, down),
         *describe_single_replicas(states, down),
         *describe_unread_pods(inventory, states),
     )

@@ -34,11 +34,12 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
             continue
         name = bond["ifname"]
         ports = [(*_status(port, bond), port) for port in links if port.get("master") == name]
-        ports.sort(key=lambda entry: [*Health].index(entry[0]))
+        ports.sort(key=lambda entry: (entry[0] is not Health.HEALTHY, [*Health].index(entry[0])))
         members = (
             Member(
                 instance=f"link {number}",
                 health=health,
+                is_unconfirmed=health is Health.UNKNOWN,
                 problem=problem and f"({port['ifname']}) of {name} {problem}",
                 fix=f"cat {quote(f'/proc/net/bonding/{name}')}" if problem else "ip -br link",
             )
@@ -66,6 +67,8 @@ def _status(port: _Link, bond: _Link) -> tuple[Health, str]:
     active = bond["linkinfo"].get("info_data", {}).get("ad_info", {}).get("aggregator")
     if active is not None and details.get("ad_aggregator_id", active) != active:
         return Health.UNHEALTHY, "is not in the active LACP aggregator"
+    if "mii_status" not in details and port.get("operstate") != "UP":
+        return Health.UNKNOWN, "reports no link state"
     return Health.HEALTHY, ""
 
 

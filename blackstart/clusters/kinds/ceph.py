@@ -1,6 +1,7 @@
 """Ceph: its monitors, managers, OSDs and metadata servers, each as a cluster of their own.
 
 A host is a member if systemd runs or enables one of these daemons, from packages or from cephadm.
+Any other daemon, as of MicroCeph or Rook, is a gap.
 The maps and the placement groups come from ``ceph report``, the managers from ``ceph status``.
 """
 
@@ -15,8 +16,9 @@ from datetime import datetime
 from math import ceil, lcm
 from typing import Any, NamedTuple
 
-from blackstart.clusters.kind import ClusterKind, Lines
+from blackstart.clusters.kind import ClusterKind, Lines, unjudged_cluster
 from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.linux.cgroups import GUEST, locate
 from blackstart.model.cluster import (
     Blindspot,
     Cluster,
@@ -52,6 +54,10 @@ _STUCK = frozenset(
 )
 """The states of a placement group that time alone does not end."""
 _SHOW_HEALTH = "ceph health detail"
+_OTHER_MANAGER = Blindspot(
+    text="its status is read only for packages and cephadm, not for MicroCeph or Rook",
+    fix="check `ceph status` and `ceph osd ok-to-stop` before you begin",
+)
 
 Json = Mapping[str, Any]
 
@@ -86,6 +92,8 @@ class _Host:
             self._tagged.setdefault(tag, []).append(text)
         rows = map(str.split, self._tagged.get("unit", ()))
         self.units = {daemon: _Unit(state, unit) for daemon, state, unit in rows}
+        locations = map(locate, self._tagged.get("cgroup", ()))
+        self.processes = [location for location in locations if location.manager != GUEST]
         self.name = self.value("hostname")
         self.fsid = self.value("fsid")
         self.uses_cephadm = any(f"@{daemon}." in unit.name for daemon, unit in self.units.items())
@@ -163,6 +171,9 @@ class _Host:
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     host = _Host(sections[NAME])
     if not host.units:
+        if host.processes:
+            units = tuple(sorted({process.unit for process in host.processes} - {""}))
+            yield unjudged_cluster(NAME, "other", "Ceph", _OTHER_MANAGER, units)
         return
     reply = host.reply("report")
     if reply.status == _NOT_INSTALLED or (reply.status and _NO_ACCESS.search(reply.text)):

@@ -1,6 +1,10 @@
 # shellcheck shell=sh
 
 #: ceph
+# shellcheck disable=SC2013 # these paths have no spaces
+for path in $(grep -Elsx 'ceph-(mon|osd|mds|mgr)' /proc/[0-9]*/comm); do
+    sed -nE 's/^(0:|[0-9]+:name=systemd):/cgroup /p' "${path%comm}cgroup" 2>/dev/null
+done
 # Packages name a unit ceph-osd@0.service, and cephadm names it ceph-FSID@osd.0.service.
 [ -d /run/systemd/system ] || exit 0
 units=$(systemctl show --all -p Id -p SubState -p UnitFileState 'ceph-*@*.service') || exit

@@ -43,21 +43,26 @@ def observe_members(
 
 
 def _status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status:
-    """Return a subject's health. That of a service is its host's, because facts do not have it."""
-    kind, _, name = subject.partition("/")
-    host = host_of_subject(inventory, subject)
-    of_host = _host_status(inventory, facts, host)
-    own = None
-    if kind == "dns":
-        own = _dns_status(facts, name)
-    elif kind == "dhcp":
-        own = _dhcp_status(inventory, facts, name)
-    elif kind == "mount" and (mounts := facts.mounts.get(name)) and mounts.value is not None:
-        works = mounts.value and all(mount.answers for mount in mounts.value)
-        own = _HEALTHY if works else (Health.UNHEALTHY, "is not mounted, or does not respond")
+    """Return a subject's health. That its host is up is no evidence for a service."""
+    of_host = _host_status(inventory, facts, host_of_subject(inventory, subject))
+    own = _own_status(inventory, facts, subject)
+    if own is None and of_host == _HEALTHY and not subject.startswith(("node/", "guest/")):
+        return Health.UNKNOWN, "is on a machine that is up, but was not queried"
     if own is None or (own != _HEALTHY and of_host[0] is Health.UNHEALTHY):
         return of_host
     return own
+
+
+def _own_status(inventory: Inventory, facts: SiteFacts, subject: str) -> _Status | None:
+    kind, _, name = subject.partition("/")
+    if kind == "dns":
+        return _dns_status(facts, name)
+    if kind == "dhcp":
+        return _dhcp_status(inventory, facts, name)
+    if kind == "mount" and (mounts := facts.mounts.get(name)) and mounts.value is not None:
+        works = mounts.value and all(mount.answers for mount in mounts.value)
+        return _HEALTHY if works else (Health.UNHEALTHY, "is not mounted, or does not respond")
+    return None
 
 
 def _host_status(inventory: Inventory, facts: SiteFacts, host: str | None) -> _Status:

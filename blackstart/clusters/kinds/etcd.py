@@ -16,6 +16,7 @@ from functools import cached_property
 from urllib.parse import urlsplit
 
 from blackstart.clusters.kind import ClusterKind, Lines
+from blackstart.clusters.owners import FUNCTIONS, Output
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member
 from blackstart.model.facts import SiteFacts
@@ -29,7 +30,16 @@ MAX_LAG = 5000
 """The most entries that a healthy member is behind. etcd refuses writes at this backlog."""
 _EMBEDDED = {K3S: "k3s", "rke2": "RKE2"}
 _K3S_PORTS = ("2379/tcp", "2380/tcp", "2381/tcp", "2382/tcp")
-_REFUSED, _TIMED_OUT, _NO_PROGRAM = 7, 28, 127  # exit statuses of the script's requests
+_REFUSED, _TIMED_OUT = 7, 28  # exit statuses of the script's requests
+_UNVERIFIED = Blindspot(
+    text="etcd's certificate has expired, is not from its trusted CA, or lacks its address",
+    fix="issue a certificate for the member's advertised URLs from the CA in its trusted-ca-file",
+)
+_REQUEST_GAPS = {
+    51: _UNVERIFIED,
+    60: _UNVERIFIED,
+    127: Blindspot(text="etcd's status needs curl or GNU wget", fix="install curl"),
+}
 _ALARM = re.compile(r"(?:alarm:|ALARM )([A-Z]+)")
 _ALARM_FIXES = {
     "NOSPACE": "compact and defragment each member, or raise quota-backend-bytes; then disarm "
@@ -160,7 +170,7 @@ def _report(instance: _Instance) -> Cluster:
         health=health,
         problem=problem,
         fix=_log_command(instance),
-        units=tuple(instance.lines.get("unit", ())[:1]),
+        units=Output(instance.lines).services,
     )
     name = instance.flavor if instance.flavor in _EMBEDDED else ""
     if len(instance.peers) < 2 or instance.own is None:
@@ -202,8 +212,8 @@ def _find_blindspot(instance: _Instance) -> Blindspot | None:
     is_down = status == _TIMED_OUT or (status == _REFUSED and instance.flavor in _EMBEDDED)
     if is_down or len(instance.peers) == 1 or instance.metrics:
         return None
-    if status == _NO_PROGRAM:
-        return Blindspot(text="etcd's status needs curl or GNU wget", fix="install curl")
+    if status in _REQUEST_GAPS:
+        return _REQUEST_GAPS[status]
     reason = f"error {status}" if status else instance.first(request).partition(" ")[2]
     if reason.startswith(("401", "403")):
         reason = "it needs a password"
@@ -388,7 +398,9 @@ KIND = ClusterKind(
     NAME,
     NAME,
     detect=" || ".join([*(f"[ -e {path} ]" for path in _FILES), "runs etcd"]),
-    sections=(shell_section(NAME, 30, ShellFile(__file__)(NAME, SECONDS=paced_seconds(4))),),
+    sections=(
+        shell_section(NAME, 30, FUNCTIONS + ShellFile(__file__)(NAME, SECONDS=paced_seconds(4))),
+    ),
     parse=_parse,
     from_facts=_from_facts,
     ports=(2379, 2380),

@@ -13,7 +13,7 @@ normalize() {
         }
         { sub(/(^|[ \t])#.*/, ""); gsub(/["\047\r]|,$/, "") }
         /-transport-security:/ { prefix = /peer-/ ? "peer-" : "" }
-        sub(/: +/, "=") { sub(/^[ \t]+/, ""); print (/^(client-)?(cert|key)-file/ ? prefix : "") $0 }
+        sub(/: +/, "=") { sub(/^[ \t]+/, ""); print (/^((client-)?(cert|key)|trusted-ca)-file/ ? prefix : "") $0 }
     '
 }
 # Sets $value to the first item of the first of these settings that has one.
@@ -46,20 +46,39 @@ identity() {
     setting "${1}client-key-file" "${1}key-file"
     case $value in /*) key=$root$value ;; *) key=$cwd/$value ;; esac
 }
-# request PATH [BODY] sets $reply, and $status as curl does. The server's certificate is not
-# verified: the listener is this machine's own, and the request contains no secret.
-request() {
+# Sets $ca to the authority of a listener, if that can be read. With auto-tls, there is none.
+authority() {
+    ca=''
+    setting "${1}trusted-ca-file" || return 0
+    case $value in /*) ca=$root$value ;; *) ca=$cwd/$value ;; esac
+    [ -r "$ca" ] || ca=''
+}
+# `fetch URL [BODY [ENDPOINT]]` sets $reply, and $status as curl does. No request has a secret.
+fetch() {
+    unverified=yes
+    [ -z "$ca" ] || unverified=''
     if command -v curl >/dev/null; then
-        reply=$(curl -q -gsik --http1.1 --noproxy '*' -m @SECONDS@ ${cert:+--cert "$cert" --key "$key"} \
-            ${2:+-d "$2"} --url "${url%/}$1")
+        reply=$(curl -q -gsi --http1.1 --noproxy '*' -m @SECONDS@ ${cert:+--cert "$cert" --key "$key"} \
+            ${ca:+--cacert "$ca"} ${unverified:+-k} ${2:+-d "$2"} ${3:+--connect-to "::$3"} --url "$1")
         status=$?
     else
         reply=$(timeout @SECONDS@ wget --no-config -q -t 1 -O - --save-headers --content-on-error \
-            --no-proxy --no-hsts --no-check-certificate ${2:+--post-data "$2"} \
-            ${cert:+--certificate "$cert" --private-key "$key"} -- "${url%/}$1" 2>/dev/null)
+            --no-proxy --no-hsts ${ca:+--ca-certificate "$ca"} ${unverified:+--no-check-certificate} \
+            ${2:+--post-data "$2"} ${cert:+--certificate "$cert" --private-key "$key"} -- "$1" 2>/dev/null)
         status=$?
-        case $status in 6 | 8) status=0 ;; 4) status=7 ;; 124) status=28 ;; esac
+        case $status in 6 | 8) status=0 ;; 4) status=7 ;; 5) status=60 ;; 124) status=28 ;; esac
     fi
+}
+# `request PATH [BODY]` queries $url. The certificate may have only a name that the member advertises.
+request() {
+    fetch "${url%/}$1" "${2-}"
+    endpoint=${url#*//}; endpoint=${endpoint%/}
+    for advertised in initial-advertise-peer-urls advertise-client-urls; do
+        case $status in 51 | 60) setting $advertised || continue ;; *) break ;; esac
+        value=${value#*//}
+        fetch "https://${value%:*}:${endpoint##*:}$1" "${2-}" "$endpoint"
+        [ "$status" = 0 ] || status=60
+    done
     [ "$status" = 0 ]
 }
 # show TAG PATTERN prints the status of the last request, and the matching lines of its reply.
@@ -73,15 +92,16 @@ has_peers() {
 query() {
     printf '%s\n' "$settings" | has_peers
     ! setting name || echo "name $value"
-    setting listen-peer-urls; listener http://localhost:2380; identity peer-
+    setting listen-peer-urls; listener http://localhost:2380; identity peer-; authority peer-
     request /members; show members '^[Xx]-[Ee]tcd-[Cc]luster|^\['
     [ "$status" = 0 ] || return 0
     # etcd 3.5 keeps counting a frozen peer as active. Members send each other this request, too.
     for url in $(printf '%s\n' "$reply" | grep -o '"peerURLs":."[^"]*' | cut -d'"' -f4); do
-        { request /version || [ "$status" != 28 ] || echo "silent $url"; } &
+        { fetch "${url%/}/version"; [ "$status" != 28 ] || echo "silent $url"; } &
     done
     wait
     setting listen-client-http-urls listen-client-urls; listener http://localhost:2379; identity ''
+    authority ''
     client=$url
     ! setting listen-metrics-urls || listener
     # A server's certificate need not be valid for a client, but that of a peer is.
@@ -137,7 +157,7 @@ END
     fi
     found=yes
     echo 'instance process'
-    sed -nE 's|^.*/system.slice/([^/]+/)*([^/]*etcd[^/]*\.service)$|unit \2|p' "$pid/cgroup"
+    find_owner "${pid##*/}"; print_owner
     query
 done
 [ -z "$found" ] || exit 0

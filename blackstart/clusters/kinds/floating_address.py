@@ -1,19 +1,16 @@
 """Floating addresses: those of keepalived (VRRP), and the inventory's ``virtual_addresses``.
 
 A VRRP master hears nothing from its backups, so the members are the hosts that have the address in
-their configuration. keepalived reports an instance's state only in its log, unless it is made to
-write a file. Formats: keepalived.conf(5).
+their configuration.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
-from dataclasses import dataclass, field
-from ipaddress import ip_address
 
 from blackstart.clusters.kind import ClusterKind, Lines
+from blackstart.clusters.owners import FUNCTIONS, Output
+from blackstart.clusters.vrrp import Instance, Log, parse_instances, parse_log
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.model.cluster import Blindspot, Cluster, Health, Member, Resource, View
 from blackstart.model.facts import SiteFacts
@@ -24,102 +21,69 @@ NAME = "address"
 UNIT = "keepalived.service"
 _MISSED = 4
 """The advertisement intervals after which a backup has taken over (RFC 5798, 6.1)."""
-_STATE = re.compile(r"\(([^)]+)\):? Entering (\w+) STATE")
-_ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 _OF_ADDRESS = ("answers", "ports", "behaviour", "routes")
 """The parts of a host's state whose items may be named after an address."""
+_FRESH_LOG = "restart keepalived while it holds no address, so that it logs its state again"
 _UNSEEN_PEERS = Blindspot(
     text="a VRRP router does not see its backups",
     fix="name the other hosts that run keepalived on the command line, or in the inventory",
 )
 
 
-@dataclass
-class _Instance:
-    addresses: list[str] = field(default_factory=list)
-    routes: list[str] = field(default_factory=list)
-    router_id: str = ""
-    interval_s: float = 1.0
-
-
-def _statements(config: Iterable[str], hostname: str) -> Iterator[list[str]]:
-    """Yield the words of each statement and each brace, after variables and ``@HOST`` prefixes."""
-    variables: dict[str, str] = {}
-    for raw in config:
-        line = re.split(r"[#!]", raw, maxsplit=1)[0].strip()
-        if condition := re.match(r"@(\^?)(\S+)\s*(.*)", line):
-            applies = (condition[2] == hostname) != bool(condition[1])
-            line = condition[3] if applies else ""
-        if definition := re.fullmatch(r"\$(\w+)=(.*)", line):
-            variables[definition[1]] = definition[2]
-            continue
-        line = re.sub(r"\$\{?(\w+)\}?", lambda name: variables.get(name[1], ""), line)
-        yield from filter(None, map(str.split, re.split(r"([{}])", line)))
-
-
-def _parse_instances(config: Iterable[str], hostname: str) -> dict[str, _Instance]:
-    instances: dict[str, _Instance] = {}
-    blocks: list[list[str]] = []
-    previous: list[str] = []
-    for words in _statements(config, hostname):
-        if words == ["{"]:
-            blocks.append(previous or [""])
-        elif words == ["}"]:
-            del blocks[-1:]
-        elif blocks and blocks[0][0] == "vrrp_instance":
-            instance = instances.setdefault(blocks[0][-1], _Instance())
-            if blocks[-1][0] in _ADDRESS_BLOCKS:
-                with suppress(ValueError):
-                    address = ip_address(strip_prefix_length(words[0]))
-                    instance.addresses += [] if address.is_link_local else [str(address)]
-            elif blocks[-1][0] == "virtual_routes":
-                instance.routes += (word for word in words if re.match(r"default|\d+\.|.*:", word))
-            elif words[0] == "virtual_router_id":
-                instance.router_id = words[-1]
-            elif words[0] == "advert_int":
-                instance.interval_s = float(words[-1])
-        previous = words
-    return instances
-
-
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
-    tagged: dict[str, list[str]] = {}
+    output = Output()
     for line in sections["keepalived"]:
-        tag, _, text = line.partition(" ")
-        tagged.setdefault(tag, []).append(text)
-    daemon, hostname = tagged.get("daemon", []), tagged["hostname"][0].partition(".")[0]
-    states = {match[1]: match[2] for match in map(_STATE.search, tagged.get("log", ())) if match}
-    for name, instance in _parse_instances(tagged.get("config", ()), hostname).items():
-        state = states.get(name, "") if "running" in daemon else "STOPPED"
+        output.add(line)
+    hostname = output.lines["hostname"][0].partition(".")[0]
+    log = parse_log(output.all("log") if "running" in output.all("daemon") else ())
+    for name, instance in parse_instances(output.all("config"), hostname).items():
+        is_backup = log.states.get(name) == "BACKUP"
         for address in instance.addresses:
-            is_holder = address in tagged.get("address", ())
-            problem = _problem(state, address, is_holder=is_holder)
-            member = Member(
-                is_local=True,
-                health=Health.UNHEALTHY if problem else Health.HEALTHY,
-                problem=problem,
-                fix=f"journalctl -b -n 50 -u {UNIT}",
-                holds=(address,) if is_holder else (),
-                units=(UNIT,),
-                running=tuple(tagged.get("running", ())),
-                settings={"virtual_router_id": instance.router_id},
-            )
-            resource = _resource(address, instance.routes, has_remote_holder=state == "BACKUP")
+            resource = _resource(address, instance.routes, has_remote_holder=is_backup)
             resource = resource.model_copy(update={"takeover_s": _MISSED * instance.interval_s})
-            yield _cluster(resource, [member]).model_copy(
-                update={"noun": "keepalived on", "is_dormant": not daemon}
+            yield _cluster(resource, [_member(output, log, name, instance, address)]).model_copy(
+                update={"noun": "keepalived on", "is_dormant": "daemon" not in output}
                 | {"lists_all_members": False, "blindspots": (_UNSEEN_PEERS,)}
             )
 
 
-def _problem(state: str, address: str, *, is_holder: bool) -> str:
-    if state == "STOPPED":
-        return "is not running"
-    if state == "FAULT":
-        return f"cannot take {address}: a tracked script or interface has failed"
-    if state == "MASTER" and not is_holder:
-        return f"is the master, but does not have {address}"
-    return ""
+def _member(output: Output, log: Log, name: str, instance: Instance, address: str) -> Member:
+    is_holder, state = address in output.all("address"), log.states.get(name)
+    # Without a weight, a failure changes the state, so a working state is the later evidence.
+    failed = [
+        check
+        for check, weight in instance.checks.items()
+        if log.passes.get(check) is False and (weight or state in (None, "FAULT"))
+    ]
+    problem = ""
+    if "running" not in output.all("daemon"):
+        problem = "is not running"
+    elif failed:
+        problem = f"cannot serve {address}: its tracked {failed[0]} has failed"
+    elif state == "FAULT":
+        problem = f"cannot take {address}: a tracked script or interface has failed"
+    elif state == "MASTER" and not is_holder:
+        problem = f"is the master, but does not have {address}"
+    member = Member(
+        is_local=True,
+        health=Health.UNHEALTHY if problem else Health.HEALTHY,
+        problem=problem,
+        fix=output.log_command or f"journalctl -b -n 50 -u {UNIT}",
+        holds=(address,) if is_holder else (),
+        units=output.services or (UNIT,),
+        running=tuple(output.all("running")),
+        settings={"virtual_router_id": instance.router_id},
+    )
+    if problem or is_holder:
+        return member
+    if log.priorities.get(name, instance.priority) < instance.priority:
+        return member.as_unconfirmed("has lowered its priority for a tracked item", member.fix)
+    weighted = (check for check, weight in instance.checks.items() if weight)
+    silent = [check for check in weighted if check.startswith("script") and check not in log.passes]
+    if state == "BACKUP" and not silent:
+        return member
+    missing = f"result of the {silent[0]}" if state and silent else "state"
+    return member.as_unconfirmed(f"has no {missing} in its log", _FRESH_LOG)
 
 
 def _resource(address: str, routes: Iterable[str] = (), *, has_remote_holder: bool) -> Resource:
@@ -158,9 +122,15 @@ def _declared(declared: VirtualAddress, addresses: Mapping[str, Iterable[str]]) 
     """Return the cluster of a declared address, given those of the machines that were read."""
     address, members = str(declared.address), []
     for name in declared.held_by:
-        health = Health.HEALTHY if name in addresses else Health.UNKNOWN
-        holds = (address,) if address in addresses.get(name, ()) else ()
-        members.append(Member(host=name, health=health, holds=holds))
+        member = Member(host=name, health=Health.UNKNOWN)
+        if address in addresses.get(name, ()):
+            member = Member(host=name, health=Health.HEALTHY, holds=(address,))
+        elif name in addresses:
+            member = member.as_unconfirmed(
+                f"is up, but nothing shows that it would take {address}",
+                "check the status of the program that assigns the address",
+            )
+        members.append(member)
     resource = _resource(address, has_remote_holder=False)
     fix = "inspect the program that assigns the address on these hosts"
     return _cluster(resource.model_copy(update={"fix": fix}), members)
@@ -193,7 +163,7 @@ KIND = ClusterKind(
     NAME,
     "keepalived",
     detect="[ -e /etc/keepalived/keepalived.conf ] || runs keepalived",
-    sections=(shell_section("keepalived", 20, ShellFile(__file__)("keepalived")),),
+    sections=(shell_section("keepalived", 20, FUNCTIONS + ShellFile(__file__)("keepalived")),),
     parse=_parse,
     from_view=_from_view,
     from_facts=_from_facts,

@@ -11,6 +11,7 @@ from blackstart.clusters.compare import compare_cluster
 from blackstart.clusters.kinds import all_kinds
 from blackstart.clusters.rules import Damage
 from blackstart.clusters.script import cluster_sections, parse_view
+from blackstart.clusters.software import unjudged_software
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import HostState
@@ -31,6 +32,9 @@ def _parse(output: Output) -> View:
 def _compare_within_host(comparison: Comparison, old: View, new: View) -> None:
     """Compare the mirrors and bonds, which need no other machine's view."""
     system = comparison.before.system.value
+    if not comparison.rules.isolated:
+        gaps = (f"{name}: its redundancy is not judged" for name in unjudged_software(old))
+        comparison.uncompared += gaps
     # A container sees the arrays and pools of its host.
     if comparison.rules.isolated or (system and system.container):
         return

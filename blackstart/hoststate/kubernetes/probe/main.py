@@ -116,7 +116,7 @@ class _Reader:
             "unit": self.processes.unit,
             "is_server": self.is_server,
             "node": self.node,
-            "host_names": [] if self.processes.is_name_fixed else host_names(),
+            "host_names": [] if self._is_name_fixed() else host_names(),
             "tunnels": tunnels(),
             "nodes": {name: _describe_node(node) for name, node in self.nodes.items()},
         }
@@ -125,6 +125,13 @@ class _Reader:
         cluster["workloads"] = self._describe_workloads(pods, services)
         network = {"services": services, "routes": self._routes(), "peers": self._dns_pods()}
         return {"cluster": cluster, "network": network}
+
+    def _is_name_fixed(self) -> bool:
+        """Return whether a setting names the node. k3s shows its flags only in an annotation."""
+        annotations = self.nodes.get(self.node, {}).get("metadata", {}).get("annotations", {})
+        arguments = "".join(annotations.get(f"{name}.io/node-args", "") for name in ("k3s", "rke2"))
+        flags = ("-node-name", "-with-node-id", "hostname-override")
+        return self.processes.is_name_fixed or any(flag in arguments for flag in flags)
 
     def _is_local(self, pod: Json) -> bool:
         return bool(pod["spec"].get("nodeName") == self.node)

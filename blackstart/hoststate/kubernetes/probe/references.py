@@ -64,12 +64,26 @@ def _keys_of(config_map: Json) -> list[str]:
     return [*config_map.get("data", ()), *config_map.get("binaryData", ())]
 
 
+def _mounted_volumes(spec: Json) -> list[Json]:
+    """Return the volumes that a container uses. The kubelet does not set up the others."""
+    names = {
+        mount["name"]
+        for container in (*spec.get("initContainers", ()), *spec["containers"])
+        for mount in (*container.get("volumeMounts", ()), *container.get("volumeDevices", ()))
+    }
+    return [volume for volume in spec.get("volumes", ()) if volume["name"] in names]
+
+
 def references_of(pod: Json) -> Iterator[Reference]:
     """Yield the objects without which the kubelet does not start a pod."""
     spec = pod["spec"]
+    mounted = _mounted_volumes(spec)
     for volume in spec.get("volumes", ()):
+        # The scheduler needs a claim even if nothing mounts it.
         if claim := volume.get("persistentVolumeClaim"):
             yield "PersistentVolumeClaim", claim["claimName"], ""
+        if volume not in mounted:
+            continue
         for source in (volume, *volume.get("projected", {}).get("sources", ())):
             yield from _required(source, "")
             if "serviceAccountToken" in source:
@@ -99,7 +113,7 @@ def missing_on_node(pod: Json, node: Json, volumes: Sequence[Json] | None) -> It
     for key, value in pod["spec"].get("nodeSelector", {}).items():
         if labels.get(key) != value:
             yield f"the node's label {key}={value}"
-    for volume in () if volumes is None else (*pod["spec"].get("volumes", ()), *volumes):
+    for volume in () if volumes is None else (*_mounted_volumes(pod["spec"]), *volumes):
         source = volume.get("local") or volume.get("hostPath", {})
         is_required = "local" in volume or source.get("type") in _MUST_EXIST
         if is_required and is_missing(source["path"]):
