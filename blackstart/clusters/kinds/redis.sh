@@ -69,10 +69,11 @@ infer_status() {
             $4 == "01" && substr($3, length($3) - 4) == port && index(own, "[" $10 "]") { linked = 1 }
             END { if (NR && own != "" && !linked) print "unlinked" }'
 }
+is_unsaved() { [ "$(query 'CONFIG GET save')" = 'reply save' ]; }
 describe_data() {
     query 'INFO keyspace'
     query 'CONFIG GET maxmemory-policy' | sed -n '2s/^reply /eviction /p'
-    [ "$(query 'CONFIG GET save')" != 'reply save' ] || echo 'unsaved'
+    ! is_unsaved || echo 'unsaved'
     # Every Sentinel subscribes to this channel, even one on a host that is not read.
     case $(query 'PUBSUB NUMSUB __sentinel__:hello') in *'reply :'[1-9]*) echo 'manager Sentinel' ;; esac
 }
@@ -126,7 +127,7 @@ for pid in $(servers redis-server valkey-server redis-sentinel valkey-sentinel);
                 sed -nE '/^reply (ip|port|flags|quorum)$/ { N; s/^reply (.*)\nreply /sentinel-\1 /p; }'
         done
         continue ;;
-    *role:master*connected_slaves:0*) case $replies in *min_slaves*) ;; *) continue ;; esac ;;
+    *role:master*connected_slaves:0*) case $replies in *min_slaves*) ;; *) is_unsaved || continue ;; esac ;;
     *master_link_status:up* | *role:master*) ;;
     *) find_config; describe ;;
     esac

@@ -6,7 +6,11 @@ from blackstart.clusters.kind import REDUNDANCY_GUARD
 from blackstart.clusters.kinds import all_kinds
 from blackstart.clusters.rules import MemberLossOutcome, Ruling, lost_redundancy, rulings_for
 from blackstart.clusters.software import describe_unjudged
+from blackstart.faults.base import SERVICE
+from blackstart.model.cluster import View
 from blackstart.model.fault_table import kind_of
+from blackstart.model.service_target import ServiceTarget
+from blackstart.model.site_kind import SiteKind
 from blackstart.safety.guards.base import GuardResult, Pass, Request
 
 
@@ -20,7 +24,28 @@ class ClustersSurvive:
         rulings = rulings_for_fault(request, self.name)
         gaps = describe_unjudged(request.views, {request.plan.target, *request.expected_down})
         texts = "; ".join([*(ruling.text for ruling in rulings), *gaps])
-        return refuse_if_degraded(rulings) or Pass(texts or "no cluster loses a member")
+        refusal = refuse_if_degraded(rulings) or _refuse_unsaved_data(request)
+        return refusal or Pass(texts or "no cluster loses a member")
+
+
+def _refuse_unsaved_data(request: Request) -> str | None:
+    """Refuse to erase the data of a server without peers, unless the consent names the target."""
+    plan = request.plan
+    if SERVICE not in plan.parameters or request.site.kind is not SiteKind.REAL:
+        return None
+    consent = request.site.inventory.may_break(plan.target).get(plan.fault)
+    target = ServiceTarget(plan.target, **plan.parameters[SERVICE])
+    if consent and {target.name, target.short_name}.intersection(consent.units):
+        return None
+    for report in request.views.get(plan.target, View()).clusters:
+        for member in () if report.needs_quorum else report.members:
+            if member.hazard and member.stops_with(plan.stopped_services):
+                return (
+                    f"{member.units[0]} on {plan.target} saves nothing, so this drill would erase "
+                    f"its entries that do not expire; add {target.short_name} to `exclude_units:`, "
+                    "or name it in `units:` if they may be lost"
+                )
+    return None
 
 
 def rulings_for_fault(request: Request, guard: str) -> list[Ruling]:

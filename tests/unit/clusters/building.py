@@ -1,9 +1,18 @@
 """Builders of small clusters, and of the hosts a, b and c that report on them."""
 
+import re
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+
+import yaml
+
 from blackstart.clusters.kinds import all_kinds
 from blackstart.clusters.merge import merge
+from blackstart.drivers import sections
 from blackstart.model.cluster import Cluster, Health, Member, Resource, View
 from blackstart.model.inventory import Inventory
+from tests.unit.collect.local import LocalRunner, tool
 
 ADDRESSES = {"a": "192.0.2.10", "b": "192.0.2.11", "c": "192.0.2.12"}
 FLOATING = "192.0.2.53"
@@ -36,7 +45,9 @@ def cluster(*members, **fields):
     return Cluster(members=members, **usual | {"needed": len(members) // 2 + 1} | fields)
 
 
-def keepalived(state="BACKUP", *, holds=None, config=CONFIG, daemon=("running",), running=()):
+def keepalived(
+    state="BACKUP", *, holds=None, config=CONFIG, daemon=("running",), running=(), log=()
+):
     """Return the view of a host that runs keepalived. A master has the address by default."""
     holds = state == "MASTER" if holds is None else holds
     lines = (
@@ -45,9 +56,54 @@ def keepalived(state="BACKUP", *, holds=None, config=CONFIG, daemon=("running",)
         "hostname a",
         *([f"address {FLOATING}"] if holds else []),
         *([f"log (dns) Entering {state} STATE"] if state else []),
+        *(f"log {line}" for line in log),
         *(f"running {unit}" for unit in running),
     )
     return View(clusters=tuple(all_kinds()["address"].parse({"keepalived": lines})))
+
+
+@cache
+def recorded(kind):
+    return yaml.safe_load((Path(__file__).with_name("recorded") / f"{kind}.yaml").read_text())
+
+
+def view(kind, output):
+    return View(clusters=tuple(all_kinds()[kind].parse({kind: tuple(output.splitlines())})))
+
+
+def owned_by(outputs, lines):
+    """Add the lines that identify a service to the first server of each host."""
+    start = "server running\n"
+    return {host: text.replace(start, f"{start}{lines}\n", 1) for host, text in outputs.items()}
+
+
+def redis_with(case, **added):
+    """Return the recorded output of a case's hosts, with further lines."""
+    return {host: f"{recorded('redis')[case][host]}\n{lines}" for host, lines in added.items()}
+
+
+def redis_data(keys, expires=0, eviction="noeviction", *, saves=True):
+    return (
+        f"reply aof_enabled:0\nreply db0:keys={keys},expires={expires},avg_ttl=0\n"
+        f"eviction {eviction}\n{'' if saves else 'unsaved'}"
+    )
+
+
+def run_section(section, top, files, **programs):
+    """Run a section on a host that has these files and programs."""
+    for name, text in {"proc/sys/kernel/hostname": "a\n", **files}.items():
+        (top / name).parent.mkdir(parents=True, exist_ok=True)
+        (top / name).write_text(text)
+    for name, text in programs.items():
+        tool(top, name, text)
+    line = re.sub(r"(?<!\w)/(etc|proc|var|run)/", rf"{top}/\1/", section.line)
+    return sections.run_section(LocalRunner(top), "a", replace(section, line=line), timeout_s=60)
+
+
+def read_view(kind, top, files, **programs):
+    (section,) = all_kinds()[kind].sections
+    lines = run_section(section, top, files, **programs)
+    return View(clusters=tuple(all_kinds()[kind].parse({section.name: lines})))
 
 
 def only_cluster(known=(), inventory=INVENTORY, **views):

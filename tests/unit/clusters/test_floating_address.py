@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from blackstart.clusters.compare import compare_cluster
 from blackstart.clusters.kinds import floating_address
 from blackstart.clusters.merge import merge
 from blackstart.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
@@ -11,7 +12,7 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
 
-from .building import CONFIG, FLOATING, INVENTORY, SITE, keepalived, only_cluster
+from .building import CONFIG, FLOATING, INVENTORY, SITE, keepalived, only_cluster, run_section
 
 
 def damage(**views):
@@ -45,14 +46,13 @@ def test_addresses_are_found_in_the_configuration(config, addresses):
     ("standby", "problem"),
     [
         (keepalived(), None),
-        (keepalived(state=""), None),
         (keepalived("FAULT"), f"keepalived on b cannot take {FLOATING}"),
         (keepalived(daemon=("enabled",)), "keepalived on b is not running"),
         (keepalived(daemon=()), "keepalived on b is not running"),
         (keepalived("MASTER", holds=False), "keepalived on b is the master, but"),
         (keepalived("MASTER"), f"the address {FLOATING} is held by both a and b"),
     ],
-    ids=["backup", "no log", "fault", "stopped", "disabled", "flushed", "split brain"],
+    ids=["backup", "fault", "stopped", "disabled", "flushed", "split brain"],
 )
 def test_master_can_be_lost_only_if_its_standby_is_healthy(standby, problem):
     (ruling,) = rulings_for([only_cluster(a=keepalived("MASTER"), b=standby)], {"a"})
@@ -104,3 +104,88 @@ def test_script_follows_includes_and_keeps_the_password_on_the_host(tmp_path):
     assert "hunter2" not in output
     clusters = floating_address.KIND.parse({"keepalived": tuple(output.splitlines())})
     assert [each.name for each in clusters] == [FLOATING]
+
+
+BACKUP = "(dns) Entering BACKUP STATE (init)"
+FAILED, PASSED = "VRRP_Script(check) failed (exited with status 1)", "VRRP_Script(check) succeeded"
+LOWERED = "(dns) Changing effective priority from 90 to 70"
+
+
+def tracking(weight):
+    script = f'vrrp_script check {{\nscript "/usr/bin/pgrep unbound"\nweight {weight}\n}}\n'
+    return script + CONFIG.replace("advert_int 2", "track_script {\ncheck\n}")
+
+
+def without_master(standby, master=None, **options):
+    merged = only_cluster(a=master or keepalived("MASTER"), b=standby, **options)
+    (ruling,) = rulings_for([merged], {"a"})
+    return ruling
+
+
+@pytest.mark.parametrize(
+    ("weight", "log", "outcome"),
+    [
+        (0, [FAILED], "degraded"),
+        (0, [BACKUP, FAILED, "(dns) Entering FAULT STATE"], "degraded"),
+        (0, ["(dns): entering FAULT state (interface eth1 down)"], "degraded"),
+        (-20, [BACKUP, FAILED, LOWERED], "degraded"),
+        (20, [BACKUP, "VRRP_Script(check) timed_out"], "degraded"),
+        (0, [FAILED, PASSED, BACKUP], "safe"),
+        (-20, [BACKUP, FAILED, PASSED, "VRRP_Script(other) failed"], "safe"),
+        ("-20 reverse", [BACKUP, FAILED], "safe"),
+        (0, [], "unseen"),
+        (-20, [BACKUP], "unseen"),
+        (-20, [BACKUP, PASSED, LOWERED], "unseen"),
+    ],
+)
+def test_standby_counts_only_if_its_log_shows_that_it_works(tmp_path, weight, log, outcome):
+    files = {"etc/keepalived/keepalived.conf": tracking(weight), "journal": "\n".join([*log, ""])}
+    programs = {"systemctl": ":", "ip": ":", "journalctl": f"cat {tmp_path}/journal"}
+    lines = run_section(*floating_address.KIND.sections, tmp_path, files, **programs)
+    reports = floating_address.KIND.parse({"keepalived": ("daemon running", *lines)})
+
+    ruling = without_master(View(clusters=tuple(reports)))
+
+    assert (ruling.outcome, ruling.is_unconfirmed) == (outcome, outcome == "unseen")
+
+
+def test_script_of_a_sync_group_counts_for_its_instances():
+    group = "vrrp_sync_group all {\ngroup {\ndns\n}\ntrack_script {\ncheck\n}\n}\n"
+    config = f"vrrp_script check {{\nscript /bin/false\n}}\n{group}{CONFIG}"
+
+    assert without_master(keepalived("", config=config, log=[FAILED])).outcome == "degraded"
+
+
+def test_master_whose_script_fails_too_is_still_needed():
+    failing = {"config": tracking(-20), "log": [FAILED]}
+
+    ruling = without_master(keepalived(**failing), keepalived("MASTER", **failing))
+
+    assert ruling.outcome is MemberLossOutcome.DEGRADED
+
+
+@pytest.mark.parametrize(
+    ("standby", "text"),
+    [
+        (keepalived(), "has 1 of 2 members left and needs 1"),
+        (keepalived(""), "has no state in its log"),
+        (View(), f"nothing shows that it would take {FLOATING}"),
+    ],
+)
+def test_declaring_an_address_is_no_evidence_for_its_standby(standby, text):
+    declared = {"dns": {"address": FLOATING, "held_by": ["a", "b"]}}
+    inventory = Inventory.model_validate(SITE | {"virtual_addresses": declared})
+
+    ruling = without_master(standby.model_copy(update={"names": ("b",)}), inventory=inventory)
+
+    assert ruling.text.endswith(text)
+
+
+def test_rotated_log_is_a_gap_and_no_loss():
+    before = only_cluster(a=keepalived("MASTER"), b=keepalived())
+    after = only_cluster([before], a=keepalived("", holds=True), b=keepalived(""))
+
+    changes = compare_cluster(before, [after])
+
+    assert (changes.damage, changes.unread) == ((), ())
+    assert changes.gaps == (f"the address {FLOATING}: keepalived on b has no state in its log",)

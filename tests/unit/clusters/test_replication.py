@@ -6,41 +6,29 @@ In each recording, b is at first the primary. A host without lines runs no serve
 from __future__ import annotations
 
 import re
-from dataclasses import replace
-from functools import cache
-from pathlib import Path
 
 import pytest
-import yaml
 
 from blackstart.clusters.compare import compare_cluster
 from blackstart.clusters.kinds import all_kinds
 from blackstart.clusters.merge import merge
 from blackstart.clusters.read import ViewReader
 from blackstart.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
-from blackstart.drivers import sections
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import DatabaseServer
 from blackstart.model.cluster import HostClusters, View
 from blackstart.model.inventory import Inventory
-from tests.unit.collect.local import LocalRunner, tool
+from tests.unit.collect.local import LocalRunner
 from tests.unit.hoststate.states import state
+
+from .building import read_view, recorded, redis_data, redis_with, run_section, view
 
 NODES = {name: {"address": f"192.0.2.{n}", "role": "host"} for n, name in enumerate("abc", 10)}
 INVENTORY = Inventory.model_validate({"site": "lab", "domain": "home.arpa", "nodes": NODES})
 KINDS = ["postgresql", "redis", "mysql"]
 STANDALONE = {"postgresql": "second-primary", "redis": "second-primary", "mysql": "standalone"}
 ENGINES = {"postgresql": "PostgreSQL", "redis": "Redis", "mysql": "MariaDB"}
-
-
-@cache
-def recorded(kind):
-    return yaml.safe_load((Path(__file__).with_name("recorded") / f"{kind}.yaml").read_text())
-
-
-def view(kind, output):
-    return View(clusters=tuple(all_kinds()[kind].parse({kind: tuple(output.splitlines())})))
 
 
 def clusters(kind, case, known=(), hosts="abc", **replaced):
@@ -288,13 +276,7 @@ def test_primary_that_looks_standalone_is_read_when_its_replica_names_it(monkeyp
 
 def run_script(kind, top, files):
     """Run a kind's script on a host that has these files, and whose units are enabled."""
-    for name, text in files.items():
-        (top / name).parent.mkdir(parents=True, exist_ok=True)
-        (top / name).write_text(text)
-    tool(top, "systemctl", "true")
-    (section,) = all_kinds()[kind].sections
-    line = re.sub(r"/(etc|proc|var)/", rf"{top}/\1/", section.line)
-    return sections.run_section(LocalRunner(top), "a", replace(section, line=line), timeout_s=60)
+    return run_section(*all_kinds()[kind].sections, top, files, systemctl="true")
 
 
 @pytest.mark.parametrize(
@@ -346,18 +328,6 @@ def test_stopped_replica_reports_its_primary_and_no_password(tmp_path, kind, fil
 @pytest.mark.parametrize("kind", KINDS)
 def test_script_reports_nothing_on_a_host_without_a_server(tmp_path, kind):
     assert run_script(kind, tmp_path, {}) == ()
-
-
-def redis_with(case, **added):
-    """Return the recorded output of a case's hosts, with further lines."""
-    return {host: f"{recorded('redis')[case][host]}\n{lines}" for host, lines in added.items()}
-
-
-def redis_data(keys, expires=0, eviction="noeviction", *, saves=True):
-    return (
-        f"reply aof_enabled:0\nreply db0:keys={keys},expires={expires},avg_ttl=0\n"
-        f"eviction {eviction}\n{'' if saves else 'unsaved'}"
-    )
 
 
 def test_only_synchronous_standby_is_not_backed_up_by_an_asynchronous_one():
@@ -415,3 +385,48 @@ def test_two_primaries_with_a_password_are_a_split_brain():
     now = clusters("redis", "locked", [known], **redis_with("locked", a="primary", b="primary"))
     (damage,) = compare_cluster(known, now).damage
     assert damage.text.endswith("held by both a and b at once (split brain)")
+
+
+@pytest.mark.parametrize("enabled", ["postgresql-16", "patroni"])
+def test_stopped_standby_of_patroni_blocks_the_reboot_of_its_primary(tmp_path, enabled):
+    data = "var/lib/pgsql/16/data"
+    files = {f"{data}/global/pg_control": "\1" + "\0" * 7, f"{data}/standby.signal": ""}
+    files[f"{data}/postgresql.conf"] = "primary_conninfo = 'user=replicator host=192.0.2.11'\n"
+    systemctl = f'case "$*" in *is-enabled*{enabled}*) ;; *) exit 1 ;; esac'
+    standby = read_view("postgresql", tmp_path, files, systemctl=systemctl)
+    primary = "server running\nunit patroni.service\nstate ready\nidentifier 1\nrole f off\n"
+    found = merge(INVENTORY, {"a": standby, "b": view("postgresql", primary)})
+    assert outcomes(found)["b"] == [MemberLossOutcome.DEGRADED]
+
+
+@pytest.mark.parametrize(
+    ("emptied", "outcome"),
+    [("", "degraded"), ("option-wsrep_cluster_address ", "degraded"), ("Value ", "safe")],
+    ids=["everywhere", "in the file", "only until the next start"],
+)
+def test_node_of_galera_with_an_empty_address_may_not_reboot(emptied, outcome):
+    output = re.sub(rf"({emptied}gcomm://)\S+", r"\1", recorded("mysql")["galera"]["a"])
+    found = outcomes(clusters("mysql", "galera", a=output))
+    assert (found["a"], found["b"]) == ([outcome], [MemberLossOutcome.SAFE])
+
+
+def test_size_of_galera_shows_a_missing_node_that_is_configured_by_name():
+    output = re.sub(r"gcomm://\S+", "gcomm://a,b,c", recorded("mysql")["galera-one-stopped"]["a"])
+    (ruling,) = rulings_for(clusters("mysql", "galera", hosts="a", a=output), {"a"})
+    assert ruling.outcome is MemberLossOutcome.DEGRADED
+    assert ruling.text.startswith("only 2 of Galera's 3 nodes")
+
+
+def test_replica_that_only_its_source_lists_is_not_counted():
+    (ruling,) = rulings_for(clusters("mysql", "duplicate-key", hosts="b"), {"b"})
+    assert (ruling.outcome, ruling.is_unconfirmed) == (MemberLossOutcome.UNSEEN, True)
+
+
+@pytest.mark.parametrize(
+    ("lines", "title"),
+    [("sentinel\nreply -NOAUTH\nunanswered", "Sentinel"), ("sharded", "Redis Cluster")],
+)
+def test_redis_that_cannot_be_judged_is_a_gap(lines, title):
+    found = merge(INVENTORY, {"a": view("redis", f"server running\n{lines}")})
+    (ruling,) = rulings_for(found, {"a"})
+    assert (ruling.cluster.title, ruling.outcome) == (title, MemberLossOutcome.UNSEEN)
