@@ -525,6 +525,8 @@ class HostState(Record):
     kept restarting during the reads before this one. ``clusters`` is added from the views of all
     members, and only to the state of a host that belongs to one. ``taken_at`` is the Unix time at
     which the read began, and the ages of containers count back from ``containers_read_at``.
+    ``killed`` has the seconds for which the shutdown waited for each unit, or 0 if they are
+    unknown; earlier formats have only the names.
     """
 
     system: Observed[System] = _NOT_READ
@@ -556,7 +558,7 @@ class HostState(Record):
     behaviour: Observed[Behaviour] = _NOT_READ
     databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
     directories: Observed[dict[str, Directory]] = _NOT_READ
-    killed: Observed[tuple[str, ...]] = _NOT_READ
+    killed: Observed[dict[str, int] | tuple[str, ...]] = _NOT_READ
     firewall: Observed[Firewall] = _NOT_READ
     jails: Observed[tuple[str, ...]] = _NOT_READ
     sysctls: Observed[dict[str, str]] = _NOT_READ

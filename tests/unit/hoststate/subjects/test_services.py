@@ -1,14 +1,16 @@
 """What daemons hold at run time, what a shutdown killed, and the owner's own subjects."""
 
-from blackstart.drivers.sections import SectionOutput
+from blackstart.drivers.sections import SectionOutput, run_section
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import DaemonItem, DatabaseServer, Directory, HostState
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.custom import LONGEST_VALUE, custom_subject
 from blackstart.hoststate.subjects.jails import JAILS
-from blackstart.hoststate.subjects.previous_boot import KILLED
+from blackstart.hoststate.subjects.previous_boot import KILLED, killed_section
 from blackstart.model.observed import Observed
-from tests.unit.hoststate.subjects.cases import case, lost, parse, table, warning
+from tests.unit.collect.local import LocalRunner, tool
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import boot, case, lost, parse, table, warning
 from tests.unit.support.ending import Ending
 
 
@@ -55,7 +57,26 @@ def test_service_killed_at_shutdown_is_a_regression_only_if_it_left_empty_files(
 
 
 def test_killed_services_are_parsed_from_the_journal():
-    assert parse(KILLED, "a.service: State 'stop-sigterm' timed out.", "other") == ("a.service",)
+    assert parse(KILLED, "a.service: State 'stop-sigterm' timed out.", "other") == {"a.service": 0}
+
+
+def test_warning_says_how_long_the_shutdown_waited_and_points_to_the_journal(tmp_path):
+    timed_out = "a.service: State 'stop-sigterm' timed out. Killing."
+    (tmp_path / "log").write_text(
+        "[   20.000000] app systemd[1]: Stopping a.service - A...\n"
+        "[  500.100000] app systemd[1]: Stopping a.service - A...\n"
+        "[  545.200000] app systemd[1]: a.service: Stopping timed out. Terminating.\n"
+        f"[  590.300000] app systemd[1]: {timed_out}\n"
+    )
+    script = f'case $* in *UNIT=a.service) cat {tmp_path}/log ;; *) echo "{timed_out}" ;; esac'
+    tool(tmp_path, "journalctl", script)
+    lines = run_section(LocalRunner(tmp_path), "app", killed_section(1), timeout_s=60)
+
+    after = state(killed=parse(KILLED, *lines), **boot("second"))
+    (problem,) = compare(state(killed=(), **boot()), after).warnings
+
+    assert problem.text.endswith("killed it after waiting 90s")
+    assert problem.fix == "journalctl -b -1 -n 50 -u a.service  # find out what delays its stop"
 
 
 def test_jails_are_parsed_from_the_status_of_fail2ban():
