@@ -15,6 +15,7 @@ ON_DEMAND = "it starts on demand"
 ACTIVATORS = re.compile(r"systemd|x?inetd|inetutils-inetd")
 """Matches the programs that hold a port in order to start its service."""
 _COMPARED_OTHERWISE = ("sshd", "sshd-session", "containerd", "dockerd")
+_GENERATED_UNIT = re.compile(r"(session|tmux-spawn|run)-.*\.scope|run-[rup][\da-fi-]+\.service")
 _DHCP_CLIENT_PORTS = (68, 546)
 
 
@@ -48,9 +49,15 @@ def record_unasked_ports(services: Services) -> None:
             reason = "a socket-activated port gets no request"
         else:
             reason = "no harmless request is known"
-        is_named = server.owner and not server.owner.startswith("session-")
-        owner = server.owner if is_named else server.process.name
-        services.gaps[f"{owner}: the answer of port {endpoint.inner}"] = reason
+        services.gaps[f"{_name_of(server)}: the answer of port {endpoint.inner}"] = reason
+
+
+def _name_of(server: Endpoint) -> str:
+    """Return a listener's owner, or its program if the owner has only a generated name."""
+    if server.process.name == "aardvark-dns":
+        return "Podman's DNS server"
+    is_named = server.owner and not _GENERATED_UNIT.fullmatch(server.owner)
+    return server.owner if is_named else server.process.name
 
 
 def risks_ban(services: Services, endpoint: Endpoint, protocol: str) -> bool:

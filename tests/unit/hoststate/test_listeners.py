@@ -79,6 +79,14 @@ def test_ports_that_were_not_compared_are_listed_on_one_line_per_service():
     )
 
 
+@pytest.mark.parametrize(
+    ("program", "name"), [("aardvark-dns", "Podman's DNS server"), ("relay", "relay")]
+)
+def test_gap_does_not_show_the_generated_name_of_a_scope(program, name):
+    server = Program(program, "10.89.0.1:53/udp", f"run-r{'a5' * 16}.scope")
+    assert gaps(server) == (f"{name}: port 53/udp: no harmless request is known",)
+
+
 def test_coverage_gap_names_only_the_unprobed_port_when_a_programs_other_port_is_probed():
     assert gaps(Program("syncthing", ":8384/tcp :22000/tcp")) == (
         "syncthing (port 22000/tcp skipped): no harmless request is known",
