@@ -57,7 +57,10 @@ RED = [
     ("pods_can_start_again", {"owner": "", "restartPolicy": "Never"}, "it has no controller"),
     (
         "pods_can_start_again",
-        {"volumes": [{"name": "a", "hostPath": {"path": "/no/such/path", "type": "Directory"}}]},
+        {
+            "container": {"volumeMounts": [{"name": "a", "mountPath": "/a"}]},
+            "volumes": [{"name": "a", "hostPath": {"path": "/no/such/path", "type": "Directory"}}],
+        },
         "the node's path /no/such/path",
     ),
     (
