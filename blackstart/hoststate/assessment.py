@@ -300,11 +300,18 @@ def _covering_problems(problem: Problem, cause: Cause) -> Iterator[Problem]:
     """Yield the problems whose ``tolerate:`` entries cover one problem of a cause.
 
     A unit covers what follows from it, but not other units that require it. A port covers the same
-    number of its service in the other protocol, but no other number.
+    number of its service in the other protocol, but no other number. A request covers the firewall
+    rule that blocks it.
     """
     yield problem
     if problem.part in _PROCESSES:
         return
+    if problem.part == "firewall" and problem.after == "blocked":
+        yield from (
+            other
+            for other in cause.consequences
+            if (other.part, other.port) == ("answers", problem.port)
+        )
     group, parent = (cause.problem, *cause.consequences), cause.problem
     ports = {other.port: other for other in group if other.part == "ports"}
     if _is_of_another_port(problem, parent):

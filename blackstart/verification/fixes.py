@@ -15,7 +15,8 @@ _PROGRAMS = """
     apt apt-get apt-mark ausearch bootctl btrfs chmod chown cp crontab cryptsetup dkms dnf docker
     docker-compose dpkg dracut du e2fsck echo efibootmgr ethtool exportfs findmnt firewall-cmd grep
     groupadd grub-install grub-mkconfig grub-set-default grubby ha-manager head hostnamectl ifquery
-    ifreload incus ip ip6tables-save iptables-restore iptables-save iscsiadm journalctl k0s k3s ldd
+    ifreload incus ip ip6tables ip6tables-save iptables iptables-restore iptables-save iscsiadm
+    journalctl k0s k3s ldd
     ln loginctl ls lsblk lvchange lvconvert lvextend lvs mdadm microk8s mkdir modprobe mv namei
     netfilter-persistent netplan nft nmcli passwd pct podman printf proxmox-boot-tool ps pvecm
     pvenode pvesh pvesm pvesr pveum qm restorecon rm runuser sed setenforce setfacl setsebool snap

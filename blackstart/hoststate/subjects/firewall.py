@@ -12,7 +12,9 @@ from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import Firewall, HostState
 from blackstart.hoststate.subject import Category, Subject
 from blackstart.hoststate.subjects.addresses import TRANSIENT_INTERFACE
+from blackstart.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.hoststate.subjects.firewall_engines import is_docker_rule, needs_podman_network
+from blackstart.hoststate.subjects.firewall_fixes import SAVE, opens_port, restore_command
 from blackstart.hoststate.subjects.firewall_rules import NAT, parse_firewall
 from blackstart.hoststate.subjects.ports import is_forwarded, lasting_listeners
 from blackstart.model.firewall.connections import (
@@ -24,7 +26,7 @@ from blackstart.model.firewall.connections import (
     named_addresses,
 )
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
-from blackstart.model.firewall.rules import ACCEPT, DROP, ruleset_verdicts
+from blackstart.model.firewall.rules import ACCEPT, DROP, Packet, ruleset_verdicts
 
 UNITS = (
     *("nftables.service", "netfilter-persistent.service", "iptables.service", "ufw.service"),
@@ -39,7 +41,6 @@ _NO_EFFECT = re.compile(r"hook \w+ policy accept|.*(-j (NF)?LOG\b.*|\blog( prefi
 _UNUSED_PORT = 14
 """A port that IANA has not assigned, so that only a default policy applies to it."""
 _LIST = "nft list ruleset; iptables-save"
-_SAVE = "add it again, and to the file that the firewall loads at boot"
 _RESTART_DOCKER = "systemctl restart docker.service"
 _ROOTLESS_FORWARDERS = re.compile(r"rootlessport.*|pasta.*|slirp4netns")
 """Matches the programs that publish a port without NAT, so that the input filter applies to it."""
@@ -111,11 +112,11 @@ def _compare_firewalls(comparison: Comparison, old: Firewall, new: Firewall) -> 
             text += ", but Docker manages it"
             comparison.add_change("firewall", text, f"{chain}/{rule}", **about)
         elif replaced or (chain, rule) in bans or _only_filters_input(old, chain, rule):
-            fix = f"if it is still needed, {_SAVE}"
+            fix = f"if it is still needed, {SAVE}"
             comparison.add_warning("firewall", text, f"{chain}/{rule}", fix=fix, **about)
         else:
             text += ": nothing restores it at boot" * comparison.rebooted
-            fix = _RESTART_DOCKER if (chain, rule) in of_docker and " raw " in chain else _SAVE
+            fix = _RESTART_DOCKER if (chain, rule) in of_docker and " raw " in chain else SAVE
             comparison.add_missing("firewall", text, fix, f"{chain}/{rule}", **about)
     for chain, rule in (it for it in added if it not in (*explained, *bans)):
         text = f"the firewall rule `{rule}` of {chain} is new"
@@ -166,15 +167,21 @@ def _compare_effects(
 ) -> set[Rule]:
     """Report each port whose reachability has changed, and return the rules that explain it."""
     rulesets = [read_ruleset(it.nft, it.iptables) for it in (old, new)]
-    explained, reported = set(), set()
+    explained: set[Rule] = set()
+    reported = set()
     changed = [rule for _, rule in (*missing, *added)]
     banned = named_addresses(filter(SINGLE_BAN.fullmatch, changed))
     named = [it for it in named_addresses(changed) if it not in banned][:MOST_SOURCES]
-    for server, packet in _network(comparison.before).inbound([*named, INTERNET]):
+    network, unreachable = _network(comparison.before), _unreachable_ports(comparison)
+    for server, packet in network.inbound([*named, INTERNET]):
         if re.match("docker|virbr", packet.incoming) or TRANSIENT_INTERFACE.match(packet.incoming):
             continue
         key, program = f"{server.port}/{server.protocol}", server.program
         was, now = (ruleset_verdicts(it, packet) for it in rulesets)
+        # A failed request decides what a rule that is not understood leaves open.
+        may_have_closed = was != now and "accept" in was and "drop" in now
+        if may_have_closed and key in unreachable and packet.incoming in network.uplinks:
+            was, now = ACCEPT, DROP
         if key in reported or packet.source in banned or {was, now} != {ACCEPT, DROP}:
             continue
         reported.add(key)
@@ -184,14 +191,37 @@ def _compare_effects(
         mention = re.compile(
             rf"\b{packet.port}\b|{re.escape(str(packet.source).rpartition('.')[0] or '::::')}"
         )
+        opening = _opening_rules(missing, packet) if was == ACCEPT else []
+        fix = restore_command(new, *opening[0]) if opening else _LIST
         for state, rules in (("is missing", missing), ("is new", added)):
-            found = [it for it in rules if mention.search(it[1]) or len(missing + added) == 1]
+            found = [rule for rule in rules if rule in opening]
+            found += [it for it in rules if mention.search(it[1]) or len(missing + added) == 1]
             text += "".join(f": the rule `{rule}` of {chain} {state}" for chain, rule in found[:1])
             explained |= {*found[:1]}
         comparison.add_missing(
-            "firewall", text, _LIST, key, before=first, after=second, port=key, needs=UNITS
+            "firewall", text, fix, key, before=first, after=second, port=key, needs=UNITS
         )
     return explained
+
+
+def _opening_rules(rules: list[Rule], packet: Packet) -> list[Rule]:
+    """Return the rules that accept a packet's port on the host itself."""
+    return [
+        (chain, rule)
+        for chain, rule in rules
+        if filters_input(chain, ()) and opens_port(rule, packet.port, packet.protocol)
+    ]
+
+
+def _unreachable_ports(comparison: Comparison) -> set[str]:
+    """Return the ports that still answer the host itself, but no longer the network."""
+    old, new = comparison.before.answers.value or {}, comparison.after.answers.value or {}
+    return {
+        exchange.question.host_port
+        for key, exchange in new.items()
+        if exchange.answer.error and key in old and is_comparable(old[key].answer)
+        if (inside := new.get(key.removesuffix(FROM_OUTSIDE))) and is_comparable(inside.answer)
+    }
 
 
 def _network(state: HostState) -> Network:

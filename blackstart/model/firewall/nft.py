@@ -71,6 +71,8 @@ def _evaluate_expression(expression: Any, packet: Packet) -> object:
             }.get(key, _UNKNOWN)
         case {"ct": {"key": "state"}}:
             return packet.state
+        case {"ct": {"key": "status"}} if (packet.hook, packet.state) == ("input", "new"):
+            return ""  # a direct connection begins without flags such as dnat
         case {"concat": parts}:
             values = tuple(_evaluate_expression(part, packet) for part in parts)
             return _ABSENT if _ABSENT in values else values
