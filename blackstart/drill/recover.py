@@ -21,7 +21,10 @@ from blackstart.drivers.base import Clock, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, JournalError
 from blackstart.faults.base import FaultPlan, Proof, adapt_to_target
+from blackstart.faults.planned_undo import undo_host
 from blackstart.faults.registry import reverter_of
+from blackstart.faults.restore.status import reset_attempts
+from blackstart.faults.restore.steps import restore_steps
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.safety.journal import Entry, Journal
@@ -141,6 +144,8 @@ class Recovering:
     def _revert_plan(self, plan: FaultPlan, journal: Journal) -> Proof:
         try:
             reverter = adapt_to_target(reverter_of(plan), self.site)
+            if restore_steps(plan.undo):  # the owner may have repaired what did not start
+                reset_attempts(self.site, undo_host(plan))
             return Rollback(self.site, journal, self._show_message).revert(plan, reverter)
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
             return Proof(

@@ -15,9 +15,14 @@ from typing import Any, Protocol
 from blackstart.drivers.base import Site
 from blackstart.errors import JournalError, Unreachable, describe_error
 from blackstart.faults.base import FaultPlan, Proof, Reverter
+from blackstart.faults.planned_undo import undo_host
+from blackstart.faults.restore.judge import side_effects
+from blackstart.faults.restore.status import describe_started
+from blackstart.faults.restore.steps import restore_steps
 from blackstart.safety.open_faults import CLOSED
 from blackstart.safety.terms import Note, NoteKind
 
+RESTORED = "fault.restored"
 REVERT_ATTEMPTS = 3
 REVERT_PAUSE_S = 2.0
 
@@ -88,11 +93,20 @@ class Rollback:
                     )
                 )
         self._try_show(last.detail)
+        self._report_started(plan)
         if not last.holds:
             self._try_write("fault.revert-unproven", **named, reason=last.detail)
             return last
         self._try_write("fault.revert-proven", **named, proof=last.detail)
         return self.disarm_and_close(plan, "reverted")
+
+    def _report_started(self, plan: FaultPlan) -> None:
+        """Name the services that should have returned by themselves, and that the undo started."""
+        is_expected = plan.fault == "service-stop"
+        steps = side_effects(plan) if is_expected else restore_steps(plan.undo)
+        if started := describe_started(self.site, undo_host(plan), steps):
+            self._try_write(RESTORED, services=started)
+            self._try_show(Note(f"the undo has restarted {', '.join(started)}", NoteKind.NOTICE))
 
     def _check_reverted(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Proof:
         try:

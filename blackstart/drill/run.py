@@ -50,6 +50,11 @@ from blackstart.faults.base import (
     Unobserved,
 )
 from blackstart.faults.power_loss import PowerLoss
+from blackstart.faults.restore.judge import (
+    prove_side_effects_ended,
+    require_still_running,
+    side_effects,
+)
 from blackstart.invariants.base import DrillEvidence, Invariant
 from blackstart.model import service_outages
 from blackstart.model.facts import SiteFacts
@@ -109,6 +114,7 @@ class Run:
         self._off_s = admitted.plan.planned_downtime_s
         self._planned = False
         self._injecting = False
+        self._must_judge_side_effects = False
         self._errors: list[BaseException] = []
         self._missing: tuple[str, ...] = ()
         self._stopped_guests: tuple[str, ...] = ()
@@ -127,13 +133,7 @@ class Run:
         self._failover.start()
         self._memory.start()
         self._pods.start()
-        with self._log.phase("arm", "recording the undo steps before injecting the fault"):
-            self._planned = True
-            self._log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
-            self._fault_context.enter_context(
-                self._clock.watching_abort_conditions(*self._abort_conditions(plan))
-            )
-            self._clock.raise_if_aborted()
+        self._arm(plan)
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
             after = (down for _, later in self._follow_ups.planned for down in later.nodes_down)
             self._consoles.start_recording((*plan.nodes_down, *after))
@@ -175,6 +175,17 @@ class Run:
                 if not isinstance(fault, Healing) or self._judge_healing(fault):
                     self._follow_ups.inject(self._watch.session, active_at)
         self._block_began_at = self._clock.monotonic()
+
+    def _arm(self, plan: FaultPlan) -> None:
+        """Write the undo to the journal, and arm the dead-man timer."""
+        with self._log.phase("arm", "recording the undo steps before injecting the fault"):
+            self._planned = True
+            self._log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
+            require_still_running(self._site, plan)
+            self._fault_context.enter_context(
+                self._clock.watching_abort_conditions(*self._abort_conditions(plan))
+            )
+            self._clock.raise_if_aborted()
 
     def _abort_conditions(self, plan: FaultPlan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
@@ -252,6 +263,8 @@ class Run:
         proof = self._check_still_active(self._plan)
         if proof is None:
             return
+        is_judged = isinstance(self._fault, Healing) or not side_effects(self._plan)
+        self._must_judge_side_effects = proof.holds and not is_judged
         self._log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
         if not proof.holds:
             reason = f"the fault ended earlier than planned: {proof.detail}"
@@ -262,9 +275,15 @@ class Run:
         waiting = f"waiting for {self._fault.target} to recover by itself, before the undo"
         self._log.note(Note(waiting, NoteKind.WAITING))
         proof = fault.prove_healed(self._site, self._plan)
+        if proof.holds and side_effects(self._plan):
+            others = prove_side_effects_ended(self._site, self._plan)
+            proof = proof if others.holds else others
         # A dead-man timer that fired meanwhile would look like a recovery.
         self._clock.raise_if_aborted()
         self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
+        return self._record_healing(proof)
+
+    def _record_healing(self, proof: Proof) -> bool:
         self._log.note(proof.detail)
         if isinstance(proof, Unobserved):
             self._log.record_unproven(Reason.NOT_RECOVERED, self._fault.target, proof.detail)
@@ -317,6 +336,9 @@ class Run:
         # The dead-man timer is renewed until the end, but nothing may abort a revert.
         with self._clock.watching_abort_conditions():
             held_s = self._deliberate_downtime_s(plan)
+            if self._must_judge_side_effects:
+                self._must_judge_side_effects = False
+                self._judge_side_effects_of_stop(rollback)
             wrong = rollback.send(plan, self._fault) if self._injecting else ""
             if self._fault_duration_s is None:
                 self._fault_duration_s = held_s
@@ -338,6 +360,20 @@ class Run:
                 f"journal: {proof.detail}"
             )
             log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
+
+    def _judge_side_effects_of_stop(self, rollback: Rollback) -> None:
+        """Start only what the fault stopped on purpose, and wait for the rest to follow."""
+        others = side_effects(self._plan)
+        own = replace(
+            self._plan, undo=tuple(step for step in self._plan.undo if step not in others)
+        )
+        try:
+            rollback.send(own, self._fault)
+            if self._fault.prove_reverted(self._site, own).holds:
+                with self._clock.watching_abort_conditions(self._halted):
+                    self._record_healing(prove_side_effects_ended(self._site, self._plan))
+        except Exception as error:  # the rest of the undo must still run
+            self.record_error(error)
 
     def _restart_stuck_boots(self) -> None:
         """Power-cycle the machines that are stuck in boot.

@@ -513,6 +513,8 @@ class Site:
     """
     simulated: bool = False
     """Whether the site exists only in memory, so that its drills prove nothing."""
+    lists_services: bool = True
+    """Whether hosts can list their processes and containers; simulated hosts cannot."""
     thread_safe: bool = True
     """Whether several threads may use the runner; the virtual clock of a simulation has one."""
     twin: bool = False

@@ -15,7 +15,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.faults.units import RUNS, STOPPED, read_unit_states
-from blackstart.hoststate.logs import best_line, clean, messages
+from blackstart.hoststate.logs import best_line, clean_lines, messages
 
 MAAS_SNAP = ("snap.maas.pebble.service", "snap.maas.supervisor.service")
 MAAS_CONTROLLERS = ("maas-regiond.service", "maas-rackd.service")
@@ -86,5 +86,5 @@ def logged_error(site: Site, host: str, unit: str, within_s: float) -> str:
         lines = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S).stdout.splitlines()
     except DriverError:
         return ""
-    log = messages([*map(clean, lines)], of_unit=True)
+    log = messages(clean_lines(lines), of_unit=True)
     return next(filter(_PLACE_IN_FILE.search, log), "") or best_line(log)

@@ -30,6 +30,7 @@ from blackstart.faults.memory_readings import (
 )
 from blackstart.faults.oom_victims import read_workloads
 from blackstart.faults.planned_undo import PlannedUndo
+from blackstart.faults.restore.plan import undo_for_any_victim
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.model.guest_ids import guest_id_and_tool
 from blackstart.model.hosting import has_guests, maas_hosts
@@ -116,7 +117,7 @@ class BootImageSync(PlannedUndo):
                 *plan.manual_undo_commands,
             ),
             parameters={"bound_s": inventory.nodes[node].boot_budget, **plan.parameters},
-            undo=(workloads.undo, workloads.plan_restart(site, node), *starts),
+            undo=(*undo_for_any_victim(site, node, workloads), *starts),
         )
 
     def inject(self, site: Site, plan: FaultPlan) -> None:

@@ -58,6 +58,8 @@ from blackstart.faults.oom_victims import (
     victim_of,
 )
 from blackstart.faults.planned_undo import run_undo_actions
+from blackstart.faults.restore.plan import undo_for_any_victim
+from blackstart.faults.restore.steps import RestoreService, unwrap
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.fault_parameters import Value, number
 from blackstart.model.guest_ids import name_of_oom_killed_guest
@@ -263,11 +265,11 @@ class MemoryUntilServiceKilled(_UntilOom):
         Raises ``Rejected`` if the node is a container, runs guests, or cannot attribute kills.
         """
         running, plan = read_workloads(site, self.target), super().plan(site)
-        restart = running.plan_restart(site, self.target)
+        plan = replace(plan, undo=(*plan.undo, *undo_for_any_victim(site, self.target, running)))
+        restart = _all_restarts(plan)
         why = f"the kernel of {self.target} may kill any of its services"
         return replace(
             plan,
-            undo=(*plan.undo, running.undo, restart),
             manual_undo_commands=(
                 *plan.manual_undo_commands,
                 manual_command(site.inventory, self.target, "systemctl --failed")
@@ -320,8 +322,9 @@ class MemoryUntilServiceKilled(_UntilOom):
         The same applies to whatever crashed for lack of memory, or of a killed service.
         """
         host = self.target
-        start, restart = _undo_step(plan, StartKilled), _undo_step(plan, RestartKilled)
-        run_undo_actions(site, plan, (step for step in plan.undo if step not in (start, restart)))
+        start, restart = _undo_step(plan, StartKilled), _all_restarts(plan)
+        starts = (RestoreService, StartKilled, RestartKilled)
+        run_undo_actions(site, plan, (step for step in plan.undo if not isinstance(step, starts)))
         missing: list[Missing] = []
         crashed: list[str] = []
 
@@ -377,7 +380,14 @@ def _describe_untested(plan: FaultPlan, victims: Collection[str]) -> str:
 
 
 def _undo_step(plan: FaultPlan, kind: type[U]) -> U:
-    return next(action for action in plan.undo if isinstance(action, kind))
+    return next(step for step in map(unwrap, plan.undo) if isinstance(step, kind))
+
+
+def _all_restarts(plan: FaultPlan) -> RestartKilled:
+    """Combine the steps that restart killed processes; a former primary has one of its own."""
+    steps = [step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilled)]
+    expected = tuple(entry for step in steps for entry in step.expected)
+    return steps[0].model_copy(update={"expected": expected})
 
 
 @dataclass(frozen=True)

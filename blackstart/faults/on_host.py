@@ -19,6 +19,7 @@ from blackstart.model.changes import undo_of
 from blackstart.model.deadman import FIRED
 from blackstart.model.steps import Change
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_output
 
 CHANGE_TIMEOUT_S = paced(60.0)
 LOOK_TIMEOUT_S = paced(15.0)
@@ -40,7 +41,7 @@ def run_guarded(
     if result.exit_code == FIRED:
         raise Rejected(f"{host}: the dead-man timer has fired too early")
     if not result.ok:
-        reason = result.stderr.strip() or f"exit {result.exit_code}"
+        reason = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
         raise Rejected(f"{host}: {what} failed: {reason}")
     return result.stdout
 
@@ -87,7 +88,7 @@ class HostFault(PlannedUndo, ABC):
         host = self.host(site)
         result = site.runner.run(host, question, timeout_s=LOOK_TIMEOUT_S)
         if not result.ok:
-            reason = result.stderr.strip()
+            reason = mask_output(result.stderr).strip()
             raise Rejected(f"{host}: {question!r} exited {result.exit_code}: {reason}")
         return result.stdout
 

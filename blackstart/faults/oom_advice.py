@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
+from blackstart.linux.systemd import parse_properties
 from blackstart.model.service_target import ServiceKind
 from blackstart.model.undo import ENGINE_RUNS
 from blackstart.pace import paced
@@ -29,7 +30,7 @@ def advise(site: Site, host: str, kind: ServiceKind, name: str) -> str:
         output = site.runner.run(host, command, timeout_s=READ_TIMEOUT_S).stdout
     except DriverError:
         output = ""
-    state = dict(word.partition("=")[::2] for word in output.split())
+    state = parse_properties(output.split())
     return _advise_unit(quoted, state) if kind == "unit" else _advise_container(quoted, state)
 
 

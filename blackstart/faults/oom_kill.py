@@ -42,18 +42,21 @@ from blackstart.faults.oom_restart import (
     describe_missing,
     read_missing,
 )
-from blackstart.faults.oom_victims import StartKilled, Workloads, read_workloads
+from blackstart.faults.oom_victims import Workloads, read_workloads
 from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.faults.registry import changes_of
+from blackstart.faults.restore.plan import with_side_effects
+from blackstart.faults.restore.steps import unwrap
 from blackstart.faults.service_processes import (
     READ_TIMEOUT_S,
     Process,
     ProcessTable,
-    SafeName,
     read_processes,
     with_process_list,
 )
+from blackstart.faults.service_reference import SafeName
 from blackstart.faults.units import find_dependent_units
+from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.network_changes import is_network_unit
 from blackstart.model.service_target import ServiceTarget
 from blackstart.model.steps import Change, Undo
@@ -66,7 +69,6 @@ VICTIM_SCORE, DECOY_SCORE, RIVAL_SCORE = 997, 985, 950
 """The victim's score is an unusual one, so that the undo recognises children that inherited it."""
 NEVER_KILLED = -1000
 EFFECT_S = paced(20.0)
-_ENGINES = ("docker.service", "containerd.service", "snap.docker.dockerd.service")
 _OBSTACLES = {
     "container": "it is a container, so the OOM killer would act on the machine around it",
     "kernel": "that needs root, /proc/sysrq-trigger, and Linux 4.13 or later",
@@ -94,7 +96,8 @@ def kill_script() -> str:
 
 
 def _with_obstacles(script: str) -> str:
-    return with_process_list(_SH("obstacles", DECOY=DECOY, RIVAL_SCORE=RIVAL_SCORE) + script)
+    obstacles = _SH("obstacles", DECOY=DECOY, RIVAL_SCORE=RIVAL_SCORE, SHARES_KERNEL=SHARES_KERNEL)
+    return with_process_list(obstacles + script)
 
 
 class ResetOomScore(Undo):
@@ -116,7 +119,7 @@ class ResetOomScore(Undo):
     def _for_each_marked(self, command: str) -> str:
         return (
             f"for file in $(grep -lsx {VICTIM_SCORE} /proc/[0-9]*/oom_score_adj); do "
-            f"(cd ${{file%/*}} && grep -qF {shlex.quote(self.cgroup)} cgroup && {command}) "
+            f"(cd ${{file%/*}} && grep -qF -- {shlex.quote(self.cgroup)} cgroup && {command}) "
             "2>/dev/null; done"
         )
 
@@ -198,10 +201,8 @@ class OomKill(PlannedUndo):
             expected=tuple(entry for entry in expected if victim.pid in entry.pids),
         )
         undo: list[Undo] = [*change.undo(), restart, *(StartUnit(unit=unit) for unit in along)]
-        if service.name in _ENGINES and workloads.containers:
-            undo.append(StartKilled(units=(service.name,), containers=tuple(workloads.containers)))
         described = f"{victim.name} (PID {victim.pid}, {victim.kib // 1024} MiB) of {self._label}"
-        return FaultPlan(
+        plan = FaultPlan(
             fault=self.name,
             target=host,
             reversibility=self.reversibility,
@@ -218,13 +219,14 @@ class OomKill(PlannedUndo):
             state_before={
                 "victim": described,
                 "on_demand": service.name in workloads.on_demand,
-                **({"unit": service.name} if self._is_unit else {}),
+                **({"unit": service.name, "along": along} if self._is_unit else {}),
             },
             undo=tuple(undo),
             undo_host=host,
             needs_out_of_band=host in site.inventory.nodes
             and any(map(is_network_unit, (cgroup, *along))),
         )
+        return with_side_effects(site, plan)
 
     @property
     def _is_unit(self) -> bool:
@@ -303,7 +305,7 @@ class OomKill(PlannedUndo):
     def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
         """Confirm that the process returns, in a running service, before the undo restarts it."""
         host, restart = self.target, _restart_step(plan)
-        dependents = [action for action in plan.undo if isinstance(action, StartUnit | StartKilled)]
+        dependents = [step.unit for step in map(unwrap, plan.undo) if isinstance(step, StartUnit)]
         missing: list[Missing] = []
 
         def check_returned() -> Proof:
@@ -313,7 +315,7 @@ class OomKill(PlannedUndo):
             missing.extend(read_missing(site, host, restart))
             if missing:
                 return Proof(False, "the process has not returned")
-            if down := [name for action in dependents for name in _read_down(site, host, action)]:
+            if down := [unit for unit in dependents if not _is_active(site, host, unit)]:
                 return Proof(
                     False, f"stopped with {self._label}, and still down: {', '.join(down)}"
                 )
@@ -337,14 +339,8 @@ class OomKill(PlannedUndo):
         return result(False, f"{late}: {'; '.join(describe_missing(site, host, missing))}")
 
 
-def _read_down(site: Site, host: str, action: StartUnit | StartKilled) -> list[str]:
-    """Return the dependent units or containers of an undo step that are not running."""
-    if isinstance(action, StartKilled):
-        command = action.list_crashed_command()
-        return site.runner.run(host, command, timeout_s=READ_TIMEOUT_S).stdout.split()
-    return (
-        [] if site.runner.run(host, action.proof(), timeout_s=READ_TIMEOUT_S).ok else [action.unit]
-    )
+def _is_active(site: Site, host: str, unit: str) -> bool:
+    return site.runner.run(host, StartUnit(unit=unit).proof(), timeout_s=READ_TIMEOUT_S).ok
 
 
 def _collect_kills(
@@ -365,7 +361,7 @@ def _collect_kills(
 
 
 def _restart_step(plan: FaultPlan) -> RestartKilled:
-    return next(action for action in plan.undo if isinstance(action, RestartKilled))
+    return next(step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilled))
 
 
 def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKill:

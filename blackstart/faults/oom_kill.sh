@@ -5,7 +5,7 @@
 find_obstacles() {
     # The initial PID namespace has a fixed inode number (include/linux/proc_ns.h).
     if [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ] ||
-        systemd-detect-virt --quiet --container; then
+        @SHARES_KERNEL@; then
         echo container
         return
     fi

@@ -17,6 +17,7 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected
 from blackstart.faults.oom_advice import advise
 from blackstart.faults.service_processes import READ_TIMEOUT_S, ExpectedProcesses, with_process_list
+from blackstart.linux.systemd import quote_units
 from blackstart.model.steps import Undo
 from blackstart.pace import paced
 
@@ -64,7 +65,7 @@ class RestartKilled(Undo):
                 "dmesg | grep oom-kill:  # then restart the services and containers that it names"
             )
         ((kind, service),) = services
-        return shlex.join(["systemctl" if kind == "unit" else "docker", "restart", service])
+        return f"{'systemctl' if kind == 'unit' else 'docker'} restart {quote_units(service)}"
 
     def _run(self, action: str) -> str:
         rows = "\n".join(

@@ -10,6 +10,8 @@ read -r this </proc/sys/kernel/random/boot_id || exit
 # If the kernel's log is unreadable or has lost records, any of the processes may have been killed.
 kills=$(dd if=/dev/kmsg iflag=nonblock bs=8192 2>/dev/null | awk -F, -v newest="$newest" '
     /^[0-9]/ && !records++ && $2 > newest + 1 { lost = 1 }
+    # A guest may have a unit of the same name.
+    /task_memcg=[^,]*\/(lxc[.\/]|machine-|payload\/|kubepods)/ { next }
     /^[0-9]/ && $2 > newest && /Killed process|oom-kill:/
     END { if (lost || !records) print "lost records" }' | sed 's/\\x5c/\\/g')
 [ -n "$kills" ] || exit 0
@@ -56,6 +58,7 @@ may_restart() {
 
 status=0 restarted=
 while read -r number kind service cgroup command count program programs optional pids; do
+    [ -n "$number" ] || continue
     hit=
     case $kills in *"/$cgroup"[,/]* | *docker[-/]"$cgroup"*) hit=service ;; esac
     for pid in $pids; do

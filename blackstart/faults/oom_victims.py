@@ -18,6 +18,9 @@ from blackstart.faults.memory_fill import WORKLOAD_GROUPS
 from blackstart.faults.memory_readings import read_oom_kills
 from blackstart.faults.oom_restart import RestartKilled
 from blackstart.faults.service_processes import read_processes
+from blackstart.linux.cgroups import locate
+from blackstart.linux.systemd import parse_blocks
+from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.steps import PATIENCE_S, Undo
 from blackstart.model.undo import ENGINE_RUNS, Unit
 from blackstart.pace import paced
@@ -29,7 +32,7 @@ _UNIT: TypeAdapter[str] = TypeAdapter(Unit)
 _WORKLOAD = re.compile("|".join(f"/{it.replace('*', '[0-9]+')}/" for it in WORKLOAD_GROUPS))
 
 RUNNING = f"""\
-! systemd-detect-virt --quiet --container || echo obstacle container
+! {SHARES_KERNEL} || echo obstacle container
 [ -r /sys/fs/cgroup/system.slice/memory.events ] || echo obstacle cgroups
 grep -qsE '^(qemu-system|qemu-kvm|kvm$|lxc-start|libvirt_lxc)' /proc/[0-9]*/comm &&
     echo obstacle guests
@@ -94,7 +97,7 @@ class StartKilled(Undo):
         patiently = f"timeout --foreground {PATIENCE_S}"
         command = (
             f'u=$({self._list_failed}); [ -z "$u" ] || '
-            f"{{ systemctl reset-failed $u; {patiently} systemctl start $u; }}"
+            f"{{ systemctl reset-failed -- $u; {patiently} systemctl start -- $u; }}"
         )
         if self.containers:
             command += f'; c=$({self._list_stopped}); [ -z "$c" ] || docker start $c'
@@ -160,9 +163,8 @@ def read_workloads(site: Site, host: str, *, until_oom: bool = True) -> Workload
             raise Rejected(f"the memory of {host} cannot be filled: {_OBSTACLES[first]}")
         if kind == "container":
             containers[first] = " ".join(rest)
-    blocks = (block.splitlines() for block in result.stdout.split("\n\n"))
-    shown = (dict(line.partition("=")[::2] for line in lines) for lines in blocks)
-    units = {it["Id"]: it for it in shown if _is_startable(it.get("Id", ""))}
+    blocks = parse_blocks(result.stdout.splitlines())
+    units = {unit["Id"]: unit for unit in blocks if _is_startable(unit.get("Id", ""))}
     if not units:
         raise Rejected(f"{host} has no running service for the OOM killer to kill")
     on_demand = sorted(name for name, unit in units.items() if _starts_on_demand(unit))
@@ -190,6 +192,10 @@ def victim_of(group: str, units: Iterable[str], containers: dict[str, str]) -> s
     """
     if not _WORKLOAD.match(group):
         return None
-    parts = group.replace(r"\x5c", "\\").split("/")  # /dev/kmsg escapes backslashes
-    known = (*(it for it in containers if it in group), *(it for it in units if it in parts))
-    return next(iter(known), parts[-1])
+    group = group.replace(r"\x5c", "\\")  # /dev/kmsg escapes backslashes
+    if container := next((container for container in containers if container in group), None):
+        return container
+    location = locate(group)
+    if location.is_foreign:
+        return group
+    return location.unit if location.unit in units else group.rpartition("/")[2]

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.faults.base import FaultPlan, Proof, poll_until_proven
+from blackstart.faults.restore.roles import find_role_conflict
+from blackstart.faults.restore.status import describe_unrestored, read_statuses
+from blackstart.faults.restore.steps import RestoreService, restore_steps, unwrap
 from blackstart.model.undo import START_BOUND_S, Undo
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_output
 
 ACTION_TIMEOUT_S = paced(60.0)
 PROOF_TIMEOUT_S = paced(15.0)
@@ -38,13 +43,21 @@ class PlannedUndo:
             waiting = tuple(
                 a for a in plan.undo if not self._test_succeeds(site, plan, a.proof(), a)
             )
-            kinds = ", ".join(action.kind for action in waiting or plan.undo)
+            # What a service requires may be running by now. These steps limit their own attempts.
+            with suppress(DriverError):
+                run_undo_actions(site, plan, restore_steps(waiting))
+            kinds = ", ".join(unwrap(action).kind for action in waiting or plan.undo)
             state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
             return Proof(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
         while not (proof := poll_until_proven(site, check_undone, bound_s=SETTLE_S)).holds:
             if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
                 break
+        host, services = undo_host(plan), restore_steps(waiting)
+        with suppress(DriverError):
+            if reason := describe_unrestored(site, host, services):
+                start = f"{host}:" if len(services) == len(waiting) else f"{proof.detail};"
+                return Proof(False, f"{start} {reason}")
         return proof
 
     def _is_undo_in_progress(self, site: Site, plan: FaultPlan, actions: Iterable[Undo]) -> bool:
@@ -77,7 +90,7 @@ def run_undo_actions(site: Site, plan: FaultPlan, actions: Iterable[Undo]) -> No
         if host in away:
             continue  # nothing can run on that host; a retry starts from the beginning
         try:
-            result = site.runner.run(host, action.command(), timeout_s=ACTION_TIMEOUT_S)
+            result = site.runner.run(host, _command(site, host, action), timeout_s=ACTION_TIMEOUT_S)
         except DriverError as error:
             wrong.append(f"{action.kind}: {error}")
             if isinstance(error, Unreachable) or not _accepts_commands(site, host):
@@ -88,10 +101,20 @@ def run_undo_actions(site: Site, plan: FaultPlan, actions: Iterable[Undo]) -> No
             continue
         if not result.ok:
             failed_there = True
-            wrong.append(f"{action.kind}: exit {result.exit_code}: {result.stderr.strip()}")
+            error_text = mask_output(result.stderr).strip()
+            wrong.append(f"{action.kind}: exit {result.exit_code}: {error_text}")
     if wrong:
         kind = Rejected if failed_there else Unreachable
         raise kind(f"{undo_host(plan)}: " + "; ".join(wrong))
+
+
+def _command(site: Site, host: str, action: Undo) -> str:
+    """Return the command of an action; it starts a former primary only if that is safe now."""
+    if isinstance(action, RestoreService) and action.roles:
+        (status,) = read_statuses(site, host, [action])
+        if status.state == "down" and find_role_conflict(site, action.roles) is None:
+            return action.start_command()
+    return action.command()
 
 
 def _accepts_commands(site: Site, host: str) -> bool:

@@ -24,7 +24,7 @@ from blackstart.faults.daemons import (
     read_daemons,
     running_maas_units,
 )
-from blackstart.faults.on_host import HostFault
+from blackstart.faults.service_base import ServiceFault
 from blackstart.faults.units import (
     first_active_unit,
     full_unit_names,
@@ -65,7 +65,7 @@ TWIN_START_S = paced(900.0)
 
 
 @dataclass(frozen=True)
-class ServiceRestart(HostFault):
+class ServiceRestart(ServiceFault):
     """Restart the service of the first of ``units`` that is active on ``target``."""
 
     target: str
@@ -82,10 +82,6 @@ class ServiceRestart(HostFault):
         units = find_service_units(site, self.target, self.units)
         left_to_maas = (*MAAS_DHCP, MAAS_AGENT) if len(units) > 1 else ()
         return tuple((StopUnit if it in left_to_maas else RestartUnit)(unit=it) for it in units)
-
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Return only the target, which stays up although its services may fail."""
-        return (self.target,)
 
     def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the service's units, and the invocation or process ids of its daemons."""

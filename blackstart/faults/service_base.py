@@ -1,4 +1,4 @@
-"""The base class of faults that break one service, which the consent's ``units:`` must allow."""
+"""The base classes of the faults that restart, stop or kill a service."""
 
 from __future__ import annotations
 
@@ -8,13 +8,26 @@ from dataclasses import replace
 from blackstart.drivers.base import Site
 from blackstart.faults.base import SERVICE, FaultPlan
 from blackstart.faults.on_host import HostFault
+from blackstart.faults.restore.plan import with_side_effects
 from blackstart.model.service_target import ServiceTarget
 from blackstart.services import names
 
 _NETWORK = f"{names.PROTECTED[names.NETWORK]}|{names.PROTECTED[names.TUNNEL]}"
 
 
-class OneServiceFault(HostFault):
+class ServiceFault(HostFault):
+    """A fault whose plan and undo include whatever goes down with its service."""
+
+    def blast_radius(self, site: Site) -> tuple[str, ...]:
+        """Return only the target, which stays up although its services may fail."""
+        return (self.target,)
+
+    def plan(self, site: Site) -> FaultPlan:
+        """Return the plan with its side effects. Raises ``DriverError``."""
+        return with_side_effects(site, super().plan(site))
+
+
+class OneServiceFault(ServiceFault):
     """Declares its service in the plan, for the guards ``consent`` and ``out-of-band``."""
 
     @property
@@ -25,7 +38,8 @@ class OneServiceFault(HostFault):
     def plan(self, site: Site) -> FaultPlan:
         """Return the plan with its service. Raises ``DriverError``."""
         plan = super().plan(site)
-        cuts_network = names.matches(_NETWORK, (self.service.name, *plan.stopped_units))
+        stopped = (key.rpartition(" ")[2] for key in plan.stopped_services)
+        cuts_network = names.matches(_NETWORK, (self.service.name, *stopped))
         return replace(
             plan,
             parameters={**plan.parameters, SERVICE: self.service.as_parameter()},

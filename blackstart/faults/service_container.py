@@ -10,97 +10,29 @@ import json
 from abc import abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Annotated, Any, Literal
-
-from pydantic import Field
+from typing import Any
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
+from blackstart.faults.container_steps import (
+    KillContainer,
+    RestartContainer,
+    StopContainer,
+    inspect_command,
+)
 from blackstart.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.faults.service_base import OneServiceFault
-from blackstart.model.deadman import RUN
 from blackstart.model.service_target import ServiceTarget
-from blackstart.model.steps import PATIENCE_S, Change, Undo
+from blackstart.model.steps import Change
 from blackstart.pace import paced
 
-CONTAINER_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$"
-ContainerName = Annotated[str, Field(pattern=CONTAINER_NAME)]
 EFFECT_S = paced(30.0)
 DEFAULT_STOP_S = 10
 _FIELDS = (
     *("ID", "State.Status", "State.StartedAt", "HostConfig.RestartPolicy.Name"),
     *("HostConfig.AutoRemove", "Config.StopTimeout"),
 )
-_LOCK = RUN
-"""The directory that is locked during a stop. Until a stop has ended, the container counts as
-running, so an undo that did not wait for it would do nothing and yet be confirmed."""
-
-
-def _inspect(container: str, template: str) -> str:
-    return f"docker inspect --type container --format '{template}' '{container}'"
-
-
-class StartContainer(Undo):
-    """Start a container, which also puts its restart policy back into effect."""
-
-    kind: Literal["start-container"] = "start-container"
-    container: ContainerName
-
-    def command(self) -> str:
-        """Return the command that waits for a stop to end, and then starts the container."""
-        wait = f"[ ! -d {_LOCK} ] || flock -w {2 * PATIENCE_S} {_LOCK} true"
-        return f"{{ {wait}; }} && {self.by_hand()} >/dev/null"
-
-    def by_hand(self) -> str:
-        return f"docker start '{self.container}'"
-
-    def proof(self) -> str:
-        is_settled = f"{{ [ ! -d {_LOCK} ] || flock -n {_LOCK} true; }}"
-        return f'{is_settled} && [ "$({_inspect(self.container, "{{.State.Status}}")})" = running ]'
-
-
-class _ContainerChange(Change):
-    container: ContainerName
-
-    def cuts_network(self) -> bool:
-        return False
-
-    def possible(self) -> str:
-        """Return a shell test that succeeds if the container is running."""
-        return StartContainer(container=self.container).proof()
-
-    def undo(self) -> tuple[Undo, ...]:
-        return (StartContainer(container=self.container),)
-
-
-class RestartContainer(_ContainerChange):
-    """Restart a running container."""
-
-    kind: Literal["restart-container"] = "restart-container"
-
-    def command(self) -> str:
-        return f"flock {_LOCK} docker restart '{self.container}'"
-
-
-class StopContainer(_ContainerChange):
-    """Stop a running container."""
-
-    kind: Literal["stop-container"] = "stop-container"
-
-    def command(self) -> str:
-        return f"flock {_LOCK} docker stop '{self.container}'"
-
-
-class KillContainer(_ContainerChange):
-    """Send SIGKILL to the first process of a container."""
-
-    kind: Literal["kill-container"] = "kill-container"
-
-    def command(self) -> str:
-        """Return the kill command. It never signals 0, the process id of a stopped container."""
-        pid = _inspect(self.container, "{{.State.Pid}}")
-        return f'pid=$({pid}) && [ "$pid" -gt 1 ] && kill -KILL "$pid"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,14 +68,10 @@ class _ContainerFault(OneServiceFault):
             raise Rejected(f"{name} was started with --rm, so it could not be started again")
         return (self.change(),)
 
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Return only the target, which stays up although its services may fail."""
-        return (self.target,)
-
     def read_state(self, site: Site) -> _State:
         """Read the container's state. Raises ``DriverError``."""
         template = "[" + ",".join(f"{{{{json .{name}}}}}" for name in _FIELDS) + "]"
-        output = self.read(site, _inspect(self.container, template))
+        output = self.read(site, inspect_command(self.container, template))
         try:
             return _State(*json.loads(output))
         except (ValueError, TypeError):

@@ -13,8 +13,8 @@ from typing import Any, Literal
 from blackstart.drivers.base import Site
 from blackstart.errors import scenario_error
 from blackstart.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
-from blackstart.faults.on_host import HostFault
 from blackstart.faults.service import first_restartable_unit
+from blackstart.faults.service_base import ServiceFault
 from blackstart.faults.unit_steps import UnitChainChange
 from blackstart.faults.units import (
     find_dependent_units,
@@ -23,7 +23,7 @@ from blackstart.faults.units import (
     read_unit_states,
 )
 from blackstart.model.steps import Change, Simulated
-from blackstart.model.undo import StartUnit
+from blackstart.model.undo import unit_argument
 from blackstart.pace import paced
 
 EFFECT_S = paced(30.0)
@@ -36,18 +36,20 @@ class KillMainProcess(UnitChainChange):
 
     def possible(self) -> str:
         """Return a test that the unit has a main process."""
-        return f"[ \"$(systemctl show --property=MainPID --value '{self.unit}')\" -gt 0 ]"
+        return (
+            f'[ "$(systemctl show --property=MainPID --value {unit_argument(self.unit)})" -gt 0 ]'
+        )
 
     def command(self) -> str:
         """Return the kill command. systemd 252 calls the option --kill-whom, but accepts both."""
-        return f"systemctl kill --signal=KILL --kill-who=main '{self.unit}'"
+        return f"systemctl kill --signal=KILL --kill-who=main {unit_argument(self.unit)}"
 
     def simulate(self, host: Simulated) -> None:
         host.restart(self.unit)
 
 
 @dataclass(frozen=True)
-class ServiceKill(HostFault):
+class ServiceKill(ServiceFault):
     """Kill the first active one of ``units`` on ``target``; it must restart within ``within_s``."""
 
     target: str
@@ -62,10 +64,6 @@ class ServiceKill(HostFault):
             site, self.target, first_restartable_unit(site, self.target, self.units)
         )
         return (KillMainProcess(unit=chain.unit, along=chain.along),)
-
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Return only the target, which stays up although its services may fail."""
-        return (self.target,)
 
     def read_prior_state(self, site: Site) -> Mapping[str, Any]:
         """Record the active unit and its invocation id."""
@@ -91,7 +89,8 @@ class ServiceKill(HostFault):
 
     def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
         """Confirm that the unit and its dependents are active again before the undo runs."""
-        units = [action.unit for action in plan.undo if isinstance(action, StartUnit)]
+        (change,) = plan.parameters["changes"]
+        units = [change["unit"], *change["along"]]
 
         def check_active_again() -> Proof:
             states = read_unit_states(site, self.target, units).values()

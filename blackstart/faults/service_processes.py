@@ -17,6 +17,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from blackstart.drivers.base import Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected
+from blackstart.faults.service_reference import SafeName
 from blackstart.model.service_target import ServiceKind
 from blackstart.pace import paced
 
@@ -32,8 +33,6 @@ _POOL_MANAGER = re.compile(
     r"|exim4?|spamd|x?inetd|systemd-udevd"
 )
 """Programs that start children as their load requires, and so need not replace one."""
-
-SafeName = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9@._:\\-]{0,254}$")]
 
 
 @dataclass(frozen=True, slots=True)

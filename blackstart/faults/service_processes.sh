@@ -20,6 +20,18 @@ list_processes() {
             sum = (sum * 53 + index(letters, substr(text, i, 1))) % 999999937
         return sum + 0
     }
+    # As locate in linux/cgroups.py: the outermost owner decides, so units of guests never match.
+    function service(group,    unit) {
+        if (root != "" && index(group, root) == 1) group = substr(group, length(root) + 1)
+        if (group ~ "^/kubepods") return "-"
+        while (sub("^/[^/]+[.]slice/", "/", group)) continue
+        if (match(group, "^/docker[-/][0-9a-f]+") && RLENGTH == 72) return substr(group, 9, 12)
+        if (group ~ "^/(lxc|incus)[.](payload|monitor)") return "-"
+        if (!match(group "/", "^/[^/]+[.]service/")) return "-"
+        unit = substr(group, 2, RLENGTH - 2); group = substr(group, RLENGTH) "/"
+        if (unit ~ /^user@/ || group ~ "^/libpod-payload-") return unit
+        return group ~ "/(payload|init[.]scope|[^/]+[.]slice|(lxc|kubepods)[^/]*)/" ? "-" : unit
+    }
     BEGIN { letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" }
     {
         depth = split(substr($0, 1, index($0, ":") - 1), path, "/")
@@ -37,18 +49,17 @@ list_processes() {
         parent[pid] = field[2]; start[pid] = field[20]
     }
     file == "cgroup" && text ~ /^(0:|[0-9]+:name=systemd):/ {
-        if (match(text, "/docker[-/][0-9a-f]+") && RLENGTH == 72)
-            service[pid] = substr(text, RSTART + 8, 12)
-        else if (match(text, "/[^/]+[.]service(/|$)")) {
-            service[pid] = substr(text, RSTART + 1, RLENGTH - 1); sub("/$", "", service[pid])
-        }
+        sub(/^[^:]*:[^:]*:/, "", text)
+        if (length(text) > length(cgroup[pid])) cgroup[pid] = text
     }
     END {
         if (!total) exit 1
+        root = cgroup[1]
+        if (!sub("/init[.]scope$", "", root)) root = ""
         printf "%.0f %.0f\n", uptime, total
         for (pid in kib) if (pid in start && pid in score)
             print pid, parent[pid], start[pid], kib[pid], score[pid], \
-                (pid in service ? service[pid] : "-"), \
+                service(cgroup[pid]), \
                 checksum(program[pid] " " name[pid] " " command[pid]), \
                 checksum(program[pid] " " name[pid]), name[pid]
     }'

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 
 from blackstart.drivers.base import Site
 from blackstart.faults.base import FaultPlan, Proof, poll_until_proven
-from blackstart.faults.on_host import HostFault
 from blackstart.faults.service import BITE_S, find_service_units
+from blackstart.faults.service_base import ServiceFault
 from blackstart.faults.unit_hold import LIST_EDITED_UNITS, HoldUnit, ReleaseUnit
 from blackstart.faults.units import STOPPED, full_unit_names, read_unit_states, stop_steps_for_unit
 from blackstart.hoststate.changes import join_first_names
@@ -20,7 +20,7 @@ from blackstart.model.steps import Change
 
 
 @dataclass(frozen=True)
-class ServiceStop(HostFault):
+class ServiceStop(ServiceFault):
     """Stop the first active one of ``units`` on ``target``, and the units that trigger it."""
 
     target: str
@@ -53,11 +53,8 @@ class ServiceStop(HostFault):
             f"changed unit files of {join_first_names(self._edited_units(site), 3)}; review them, "
             f"then run on {self.target}: systemctl daemon-reload"
         )
-        return replace(plan, parameters={**plan.parameters, "notices": [notice]})
-
-    def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Return only the target, which stays up although its services may fail."""
-        return (self.target,)
+        notices = [*plan.parameters.get("notices", ()), notice]
+        return replace(plan, parameters={**plan.parameters, "notices": notices})
 
     def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
         """Confirm within 90 s that systemd reports all the units as stopped."""

@@ -9,14 +9,16 @@ import re
 
 from blackstart.errors import scenario_error
 from blackstart.faults.base import Fault
-from blackstart.faults.service_container import (
+from blackstart.faults.container_steps import (
     CONTAINER_NAME,
-    ContainerKill,
-    ContainerRestart,
-    ContainerStop,
     KillContainer,
     RestartContainer,
     StopContainer,
+)
+from blackstart.faults.service_container import (
+    ContainerKill,
+    ContainerRestart,
+    ContainerStop,
 )
 from blackstart.faults.service_kill import check_time_allowed
 from blackstart.faults.service_unit import UnitKill, UnitRestart, UnitStop

@@ -21,6 +21,7 @@ from blackstart.faults.units import (
 from blackstart.model.changes import StopUnit
 from blackstart.model.service_target import ServiceTarget
 from blackstart.model.steps import Change
+from blackstart.model.undo import unit_argument
 from blackstart.pace import paced
 
 
@@ -127,9 +128,9 @@ class UnitKill(_UnitFault, ServiceKill):
 
     def _advise(self, site: Site) -> str:
         """Return the fix that fits the unit's restart policy, after a separator."""
-        unit = self.units[0]
+        unit = unit_argument(self.units[0])
         with suppress(DriverError):
-            policy = self.read(site, f"systemctl show --property=Restart --value '{unit}'").strip()
+            policy = self.read(site, f"systemctl show --property=Restart --value {unit}").strip()
             if policy in ("no", "on-success", "on-watchdog"):
-                return f" and Restart={policy}; set Restart=always with: systemctl edit '{unit}'"
-        return f"; see: systemctl status '{unit}'"
+                return f" and Restart={policy}; set Restart=always with: systemctl edit {unit}"
+        return f"; see: systemctl status {unit}"

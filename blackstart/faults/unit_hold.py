@@ -11,7 +11,7 @@ from typing import Literal
 
 from blackstart.model.network_changes import is_network_unit
 from blackstart.model.steps import Answers, Change, Undo
-from blackstart.model.undo import Unit
+from blackstart.model.undo import Unit, unit_argument
 
 LIST_EDITED_UNITS = (
     "shown=$(systemctl show --property=Id,NeedDaemonReload,Transient '*') && "
@@ -69,7 +69,7 @@ class HoldUnit(Change):
         return (
             f"mkdir -p '{_directory(self.unit)}' && "
             f"printf '[Unit]\\nConditionPathExists=!%s\\n' '{path}' >'{path}' && "
-            f"systemctl daemon-reload && systemctl stop '{self.unit}'"
+            f"systemctl daemon-reload && systemctl stop {unit_argument(self.unit)}"
         )
 
     def undo(self) -> tuple[Undo, ...]:

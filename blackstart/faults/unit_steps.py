@@ -7,7 +7,7 @@ from typing import Literal
 from blackstart.model.changes import RestartUnit
 from blackstart.model.network_changes import is_network_unit
 from blackstart.model.steps import PATIENCE_S, Change, Simulated, Undo
-from blackstart.model.undo import StartUnit, Unit
+from blackstart.model.undo import StartUnit, Unit, unit_argument
 
 
 class UnitChainChange(Change):
@@ -55,15 +55,15 @@ class StartMainProcess(Undo):
         return f"{self.proof()} || {self._start('')}"
 
     def _start(self, prefix: str) -> str:
-        reset = f"systemctl reset-failed '{self.unit}' 2>/dev/null"
-        return f"{{ {reset}; {prefix}systemctl restart '{self.unit}'; }}"
+        reset = f"systemctl reset-failed {unit_argument(self.unit)} 2>/dev/null"
+        return f"{{ {reset}; {prefix}systemctl restart {unit_argument(self.unit)}; }}"
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while systemd has a job for the unit."""
         return StartUnit(unit=self.unit).under_way()
 
     def proof(self) -> str:
-        pid = f"$(systemctl show --property=MainPID --value '{self.unit}')"
+        pid = f"$(systemctl show --property=MainPID --value {unit_argument(self.unit)})"
         return f'{{ {StartUnit(unit=self.unit).proof()} && [ "{pid}" -gt 0 ]; }}'
 
     def simulate(self, host: Simulated) -> None:
@@ -83,7 +83,8 @@ class KillUnit(UnitChainChange):
         return StartMainProcess(unit=self.unit).proof()
 
     def command(self) -> str:
-        return f"{self.possible()} && systemctl kill --signal=KILL --kill-who=main '{self.unit}'"
+        kill = f"systemctl kill --signal=KILL --kill-who=main {unit_argument(self.unit)}"
+        return f"{self.possible()} && {kill}"
 
     def undo(self) -> tuple[Undo, ...]:
         return (StartMainProcess(unit=self.unit), *(StartUnit(unit=unit) for unit in self.along))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -11,9 +10,9 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
 from blackstart.faults.on_host import LOOK_TIMEOUT_S
+from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.model.changes import RestartUnit, StopUnit
-from blackstart.model.undo import Unit
-from blackstart.services.collect import unit_list
+from blackstart.model.undo import Unit, unit_argument
 
 UNIT_TYPES = frozenset(
     {"service", "socket", "timer", "mount", "scope"}
@@ -33,7 +32,7 @@ def first_active_unit(site: Site, host: str, units: tuple[str, ...]) -> str:
 
 def read_invocation_id(site: Site, host: str, unit: str) -> str:
     """Return a unit's systemd invocation id. Raises ``Rejected`` if it has none."""
-    command = f"systemctl show --property=InvocationID --value '{unit}'"
+    command = f"systemctl show --property=InvocationID --value {unit_argument(unit)}"
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
     found = result.stdout.strip()
     if not result.ok or not found:
@@ -133,7 +132,7 @@ def read_unit_states(site: Site, host: str, units: Iterable[str]) -> Mapping[str
 
 def _read_states(site: Site, host: str, asked: tuple[str, ...]) -> Mapping[str, UnitState]:
     result = site.runner.run(host, unit_state_command(asked), timeout_s=LOOK_TIMEOUT_S)
-    blocks = [block for block in re.split(r"\n\s*\n", result.stdout.strip()) if block]
+    blocks = parse_blocks(result.stdout.splitlines())
     if not result.ok or len(blocks) != len(asked):
         said = result.stderr.strip() or f"systemctl described {len(blocks)} of {len(asked)} units"
         raise Rejected(f"{host}: the state of {', '.join(asked)} could not be read: {said}")
@@ -202,18 +201,16 @@ def stop_steps_for_unit(site: Site, host: str, unit: str) -> tuple[StopUnit, ...
     return tuple(StopUnit(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))
 
 
-def _parse_unit_state(host: str, unit: str, block: str) -> UnitState:
-    found = dict(line.partition("=")[::2] for line in block.splitlines())
-    if not found.get("ActiveState"):
+def _parse_unit_state(host: str, unit: str, properties: Mapping[str, str]) -> UnitState:
+    if not properties.get("ActiveState"):
         raise Rejected(f"{host}: systemd reports no state for {unit}")
-    falling = [name for kind in FALLING_WITH_IT for name in unit_list(found.get(kind, ""))]
     return UnitState(
         name=unit,
-        state=found["ActiveState"],
-        falling=tuple(dict.fromkeys(falling)),
-        triggers=tuple(unit_list(found.get(STARTING_IT, ""))),
-        transient=found.get(MADE_BY_A_COMMAND) == "yes",
-        invocation=found.get(_RUN_ID, ""),
+        state=properties["ActiveState"],
+        falling=listed_units(properties, *FALLING_WITH_IT),
+        triggers=listed_units(properties, STARTING_IT),
+        transient=properties.get(MADE_BY_A_COMMAND) == "yes",
+        invocation=properties.get(_RUN_ID, ""),
     )
 
 

@@ -16,6 +16,7 @@ from blackstart.model.undo import (
     StartUnit,
     UndoOwn,
     Unit,
+    unit_argument,
 )
 
 
@@ -30,10 +31,10 @@ class StopUnit(Change):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the unit is active."""
-        return f"systemctl is-active --quiet '{self.unit}'"
+        return f"systemctl is-active --quiet {unit_argument(self.unit)}"
 
     def command(self) -> str:
-        return f"systemctl stop '{self.unit}'"
+        return f"systemctl stop {unit_argument(self.unit)}"
 
     def undo(self) -> tuple[Undo, ...]:
         return (StartUnit(unit=self.unit),)
@@ -50,11 +51,11 @@ class RestartUnit(Change):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the unit is active."""
-        return f"systemctl is-active --quiet '{self.unit}'"
+        return f"systemctl is-active --quiet {unit_argument(self.unit)}"
 
     def command(self) -> str:
         """Return the restart command. It does not block, so that a slow start is measured."""
-        return f"systemctl restart --no-block '{self.unit}'"
+        return f"systemctl restart --no-block {unit_argument(self.unit)}"
 
     def undo(self) -> tuple[Undo, ...]:
         return (StartUnit(unit=self.unit),)

@@ -7,9 +7,9 @@ import re
 from collections.abc import Mapping
 from datetime import date
 from operator import not_
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
-from pydantic import BeforeValidator, Field
+from pydantic import BeforeValidator, Field, model_validator
 
 from blackstart.model import fault_parameters as parameters
 from blackstart.model.fault_parameters import ALL, BY_NAME, Parameter, Value
@@ -74,6 +74,18 @@ class Consent(Part):
     ] = Field(default=(), exclude_if=not_)
     """The systemd units and containers that each get a drill of their own. ``all`` stands for
     every one that is safe to break, and can be combined with names."""
+    exclude_units: Annotated[
+        tuple[str, ...], BeforeValidator(_read_units, json_schema_input_type=list[str] | str)
+    ] = Field(default=(), exclude_if=not_)
+    """The units and containers that ``units: all`` omits, with whatever would take them down."""
+
+    @model_validator(mode="after")
+    def _check_exclusions(self) -> Self:
+        if self.exclude_units and ALL not in self.units:
+            raise ValueError("`exclude_units:` needs `units: all`; add that, or remove the key")
+        if both := [name for name in self.exclude_units if name in self.units]:
+            raise ValueError(f"{both[0]} is in both `units:` and `exclude_units:`; remove one")
+        return self
 
     def limit_of(self, parameter: Parameter) -> Value | None:
         """Return the value of the key that limits a parameter, or ``None`` without that key."""
@@ -94,6 +106,8 @@ class Consent(Part):
         for parameter in BY_NAME.values():
             if (limit := self.limit_of(parameter)) is not None:
                 keys.append(f"{parameter.consent_key}: {_format_limit(parameter, limit)}")
+        if self.exclude_units:
+            keys.append(f"exclude_units: {_format_limit(parameters.UNITS, self.exclude_units)}")
         if self.reason is not None:
             keys.append(f"reason: {json.dumps(self.reason)}")
         return f"{{{', '.join(keys)}}}"

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 HOME = "/var/lib/blackstart"
 RUN = "/run/blackstart-deadman"
 """The directory of the timers' leases. It is in memory, so that a full disk aborts no drill."""
+START_RECORDS = f"{RUN}/.starts"
+"""The directory in which an undo counts its attempts to start each service."""
 UNIT_PREFIX = "blackstart-deadman-"
 FIRED = 75
 """The exit code of a guarded command whose timer has fired (sysexits.h: ``EX_TEMPFAIL``)."""

@@ -158,7 +158,13 @@ SHIPPED: Mapping[str, FaultKind] = {
         parameters=(LOAD_DURATION, MEMORY_SHARE, UNITS),
     ),
     "service-restart": FaultKind(
-        _HOST, module="blackstart.faults.service_target", parameters=(UNITS,)
+        _HOST,
+        module="blackstart.faults.service_target",
+        steps=(
+            "blackstart.faults.restore.steps:RestoreService",
+            "blackstart.faults.container_steps:RestoreContainer",
+        ),
+        parameters=(UNITS,),
     ),
     "service-stop": FaultKind(
         _HOST, module="blackstart.faults.unit_hold", parameters=(DURATION, UNITS)

@@ -7,6 +7,7 @@ from typing import Literal
 
 ServiceKind = Literal["unit", "container"]
 Manager = Literal["systemd", "docker", "podman"]
+Namespace = Literal["net", "pid", "ipc"]
 _KEY_PREFIXES = {"systemd": "", "docker": "container ", "podman": "podman "}
 
 

@@ -38,6 +38,14 @@ passthrough devices (qemu-server, ``config_aware_timeout``): 34 minutes for 512 
 ENGINE_RUNS = "systemctl is-active --quiet docker.service snap.docker.dockerd.service"
 
 
+def unit_argument(unit: str) -> str:
+    """Return a ``Unit`` as the last argument of ``systemctl``.
+
+    It is always quoted, so that the simulation recognises the command for any name.
+    """
+    return f"-- '{unit}'" if unit.startswith("-") else f"'{unit}'"
+
+
 class StartUnit(Undo):
     """Start a systemd unit that a fault stopped."""
 
@@ -49,14 +57,14 @@ class StartUnit(Undo):
         return f"timeout --foreground {PATIENCE_S} {self.by_hand()} || {self.under_way()}"
 
     def by_hand(self) -> str:
-        return f"systemctl start '{self.unit}'"
+        return f"systemctl start {unit_argument(self.unit)}"
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while systemd has a job for the unit."""
-        return f"systemctl list-jobs --no-legend '{self.unit}' | grep -q ."
+        return f"systemctl list-jobs --no-legend {unit_argument(self.unit)} | grep -q ."
 
     def proof(self) -> str:
-        return f"systemctl is-active --quiet '{self.unit}'"
+        return f"systemctl is-active --quiet {unit_argument(self.unit)}"
 
 
 class EndOwnUnit(Undo):

@@ -142,7 +142,8 @@ class ServiceDrills:
                 selection.parameters.append(pytest.param(NoService(host, error), id=host))
             else:
                 selection.services[host] = services
-                selection.choices[host] = choose(services, wanted[host], fault)
+                excluded = self._source.excluded_units(host, fault)
+                selection.choices[host] = choose(services, wanted[host], fault, excluded)
         if "units" in self._config.stash.get(SETTINGS, {}):
             self._narrow_setting(fault, selection, next(iter(wanted.values())))
         for host, choice in selection.choices.items():
@@ -171,7 +172,9 @@ class ServiceDrills:
             allowed = []
             for target in targets:
                 units = self._source.consented_units(target.host, fault)
-                if missing_consent(selection.services[target.host], units, fault, target) is None:
+                excluded = self._source.excluded_units(target.host, fault)
+                services = selection.services[target.host]
+                if missing_consent(services, units, fault, target, excluded) is None:
                     allowed.append(target)
             is_assumed = self._source.consent_assumed and (name == "all" or not allowed)
             kept.update(targets if is_assumed else allowed or targets)
@@ -210,12 +213,10 @@ class ServiceDrills:
 
     def _rank(self, item: pytest.Item) -> int:
         from blackstart.services.clients import count_dependents
-        from blackstart.services.model import key_of
 
         target = _parameter_of(item)
         assert isinstance(target, ServiceTarget)
-        key = key_of(target.name, target.kind)
-        return -count_dependents(self._source.clients(), target.host, key)
+        return -count_dependents(self._source.clients(), target.host, target.key)
 
     def _describe_plan(self, fault: str, item: pytest.Item) -> Iterator[str]:
         """Yield what was chosen on each host, and propose ``units:`` where there is none."""
@@ -226,7 +227,8 @@ class ServiceDrills:
             if host in self._selected_hosts or (choice.omitted and not choice.chosen):
                 services = selection.services[host]
                 yield from describe_choice(services, fault, choice, source.clients())
-                yield from describe_undrilled(services, fault, choice.chosen, source.clients())
+                listed = [*choice.chosen, *choice.omitted]
+                yield from describe_undrilled(services, fault, listed, source.clients())
         if source.consent_assumed or "units" in self._config.stash.get(SETTINGS, {}):
             return
         hosts = self._hosts(fault)

@@ -35,6 +35,11 @@ class ServiceSource:
         consent = self.inventory.may_break(host).get(fault)
         return consent.units if consent is not None else ()
 
+    def excluded_units(self, host: str, fault: str) -> tuple[str, ...]:
+        """Return the ``exclude_units:`` of a host's consent to a fault."""
+        consent = self.inventory.may_break(host).get(fault)
+        return consent.exclude_units if consent is not None else ()
+
     def read(self, wanted: Mapping[str, Collection[str]]) -> Mapping[str, HostServices | str]:
         """Return each host's services, or why they are unknown. ``wanted`` has its ``units:``."""
         reason = "`units: all` needs a connection to the host"

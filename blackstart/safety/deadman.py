@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import Clock, CommandRunner, DeadManControl
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.deadman import FIRED, HOME, RUN, UNIT_PREFIX, DeadMan
+from blackstart.model.deadman import FIRED, HOME, RUN, START_RECORDS, UNIT_PREFIX, DeadMan
 from blackstart.model.undo import Undo
 from blackstart.pace import paced, paced_seconds
 
@@ -97,6 +97,7 @@ class DeadMen:
             raise ValueError("a dead-man timer needs at least one undo action for its host")
         timer = f"{deadman.unit}.timer"
         lines = ["set -eu", "umask 077", f"mkdir -p {deadman.persistent_directory} {deadman.run}"]
+        lines.append(f"rm -rf {START_RECORDS}")
         for path, content in deadman_files(deadman, here).items():
             lines.append(f"printf %s {shlex.quote(content)} >{path}")
         lines += [
@@ -205,7 +206,7 @@ def _removal_command(deadman: DeadMan) -> str:
         f"systemctl --quiet stop {deadman.unit}.timer 2>/dev/null; "
         f"rm -rf {WANTS}/{deadman.unit}.timer {paths} "
         f"{deadman.persistent_directory} {deadman.persistent_directory}.gone; "
-        f"mv {deadman.run} {gone} 2>/dev/null; rm -rf {gone}; "
+        f"mv {deadman.run} {gone} 2>/dev/null; rm -rf {gone} {START_RECORDS}; "
         f"rmdir {HOME} {RUN} 2>/dev/null; "
         f"systemctl --quiet reset-failed {units} 2>/dev/null; true"
     )

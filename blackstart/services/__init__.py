@@ -1,6 +1,8 @@
 """Choose the services that a consent's ``units:`` allows a fault to break.
 
-``collect.py`` reads what a host runs into the records of ``model.py``. ``protected.py`` recognises
-the services that need to be named, with the table in ``names.py``. ``choice.py`` resolves names and
-``all``, and ``clients.py`` finds the services on which others depend.
+``collect.py`` reads what a host runs into the records of ``model.py``, with the parsers in
+``processes.py`` and ``containers.py``. ``protected.py`` recognises the services that need to be
+named, with the table in ``names.py``, and ``effects.py`` finds what goes down with a service.
+``choice.py`` resolves names and ``all``, and ``clients.py`` finds the services on which others
+depend.
 """

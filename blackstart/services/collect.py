@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-import re
 import shlex
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -14,11 +12,20 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.host_units import property_blocks
+from blackstart.linux.cgroups import Location, locate
+from blackstart.linux.systemd import listed_units, parse_blocks, show_arguments
+from blackstart.model.service_target import service_key
 from blackstart.model.subjects import AT_ONCE
 from blackstart.model.undo import ENGINE_RUNS
 from blackstart.pace import paced
-from blackstart.services.model import HostServices, Service, key_of
+from blackstart.services.containers import (
+    Container,
+    describe_container,
+    inspect_template,
+    parse_containers,
+)
+from blackstart.services.model import HostServices, Service
+from blackstart.services.processes import Process, login_relays, parse_processes
 
 READ_S = paced(90.0)
 _SHELL = sections.ShellFile(__file__)
@@ -27,6 +34,7 @@ _ACTIONS = ("FailureAction", "SuccessAction", "StartLimitAction")
 _PROPERTIES = (
     *("Id", "Names", "ActiveState", "Type", "MainPID", "ControlGroup", "Transient", "Restart"),
     *("TriggeredBy", "RefuseManualStop", "RefuseManualStart", "UnitFileState"),
+    *("WantedBy", "ExecStop", "DropInPaths"),
     *_DEPENDENTS,
     *_ACTIONS,
 )
@@ -41,23 +49,20 @@ _UNIT_TYPES = (
     "swap",
     "scope",
 )
-_CONTAINER_FIELDS = (
-    *("Id", "Name", "Config.Image", "Config.Labels", "HostConfig.AutoRemove"),
-    *("HostConfig.Privileged", "HostConfig.Devices", "HostConfig.CapAdd", "HostConfig.NetworkMode"),
-)
-_ORCHESTRATORS = ("com.docker.swarm.", "io.kubernetes.", "com.hashicorp.nomad.")
-_SSH_SERVER = re.compile(r'"(sshd|sshd-session|dropbear)"')
-_BRACKETS = str.maketrans("", "", "[]")
 
 
 def script() -> tuple[sections.Section, ...]:
     """Return the sections that ``parse_services`` understands."""
-    fields = ",".join(f"{{{{json .{name}}}}}" for name in _CONTAINER_FIELDS)
-    containers = _SHELL("containers", ENGINE_RUNS=ENGINE_RUNS, FORMAT=shlex.quote(f"[{fields}]"))
-    show = ("systemctl", "show", f"--property={','.join(_PROPERTIES)}")
+    containers = _SHELL(
+        "containers",
+        ENGINE_RUNS=ENGINE_RUNS,
+        DOCKER_FORMAT=shlex.quote(inspect_template("docker")),
+        PODMAN_FORMAT=shlex.quote(inspect_template("podman")),
+    )
+    show = show_arguments(_PROPERTIES, (f"*.{name}" for name in _UNIT_TYPES))
     connections = sections.program_section("connections", 10, "ss", "-Htnp")
     return (
-        sections.program_section("units", 20, *show, *(f"*.{name}" for name in _UNIT_TYPES)),
+        sections.program_section("units", 20, *show),
         sections.shell_section("processes", 20, _SHELL("processes")),
         sections.shell_section("containers", 20, containers),
         sections.only_if_installed(connections, "ss", ":"),
@@ -85,45 +90,89 @@ def read_hosts(runner: CommandRunner, hosts: Collection[str]) -> dict[str, HostS
 
 def parse_services(host: str, output: Mapping[str, Sequence[str]]) -> HostServices:
     """Parse the lines of each section. Raises ``ValueError`` for unexpected output."""
-    units = list(property_blocks(output["units"]))
+    units = {unit["Id"]: unit for unit in parse_blocks(output["units"]) if "Id" in unit}
     if not units:
         raise ValueError("systemd lists no unit")
-    containers = _parse_containers(output["containers"])
-    cgroups = {unit["ControlGroup"]: unit["Id"] for unit in units if unit.get("ControlGroup")}
+    containers = parse_containers(output["containers"])
+    processes = parse_processes(output["processes"])
+    root = units.get("init.scope", {}).get("ControlGroup", "").removesuffix("/init.scope")
+    locations = {pid: locate(process.cgroup, root) for pid, process in processes.items()}
+    owned: defaultdict[str, list[Process]] = defaultdict(list)
+    for pid, process in processes.items():
+        owned[_owner_of(process, locations[pid], containers)].append(process)
+    if not any(owned):
+        raise ValueError("no process could be attributed to a unit")
+    relays = login_relays(output["connections"])
+    monitors = {str(container.conmon) for container in containers}
 
-    def owner_of(cgroup: str) -> str:
-        for container_id in re.findall(r"[0-9a-f]{64}", cgroup):
-            if container_id in containers:
-                return containers[container_id].key
-        while cgroup and cgroup not in cgroups:
-            cgroup = cgroup.rpartition("/")[0]
-        return cgroups.get(cgroup, "")
+    def with_processes(service: Service) -> Service:
+        own = owned[service.key]
+        places = [locations[process.pid] for process in own]
+        unlisted = [item for item in own if item.program == "conmon" and item.pid not in monitors]
+        return replace(
+            service,
+            programs=frozenset(filter(None, (process.program for process in own))),
+            files=service.files.union(*(process.files for process in own)),
+            carries_login=any(process.pid in relays for process in own),
+            hosts_guests=any(place.is_foreign for place in places),
+            has_unknown_container=len(unlisted) > len({place.container for place in places} - {""}),
+        )
 
-    usage = _parse_processes(output["processes"], owner_of)
-    relays = _login_relays(output["connections"])
-    return HostServices.of(
-        host,
-        (
-            replace(
-                service,
-                programs=frozenset(usage[service.key, "comm"]),
-                files=service.files | usage[service.key, "file"],
-                carries_login=not relays.isdisjoint(usage[service.key, "pid"]),
-            )
-            for service in (*map(_unit, units), *containers.values())
-        ),
+    described = (
+        *map(_unit, units.values()),
+        *(describe_container(container, containers) for container in containers),
     )
+    services = {service.key: with_processes(service) for service in described}
+    for container in containers:
+        for _, parent in services[container.key].joins:
+            _add_dependent(services, service_key(parent, container.engine), container.key)
+        for name, unit in units.items():
+            _link_to_unit(services, container, unit, owned[name])
+    return HostServices(host, services)
 
 
-def unit_list(value: str) -> list[str]:
-    """Split a property that lists units. systemctl quotes a name that contains a backslash."""
-    return [word.strip('"').replace("\\\\", "\\") for word in value.split()]
+def _owner_of(process: Process, location: Location, containers: Sequence[Container]) -> str:
+    """Return the key of the container or unit to which a process belongs, or an empty string."""
+    if "libpod-conmon-" not in process.cgroup:
+        # The ID also finds a container that has a cgroup parent of its own.
+        for container in containers:
+            if container.id in process.cgroup:
+                return container.key
+    return location.unit
+
+
+def _link_to_unit(
+    services: dict[str, Service],
+    container: Container,
+    unit: Mapping[str, str],
+    processes: Sequence[Process],
+) -> None:
+    """Record how a container depends on a unit that has its ``conmon`` or its attached client."""
+    name, key = unit["Id"], container.key
+    for process in processes:
+        is_client = container.is_called(process.attached_to, process.program)
+        if not is_client and process.pid != str(container.conmon):
+            continue
+        _add_dependent(services, name, key)
+        if unit.get("MainPID") in (process.pid, process.parent) and not services[name].is_job:
+            _add_dependent(services, key, name)
+            services[key] = replace(services[key], runner=name)
+        elif is_client:  # a script or a person waits for it to end
+            services[key] = replace(services[key], is_job=True)
+
+
+def _add_dependent(services: dict[str, Service], key: str, dependent: str) -> None:
+    dependents = dict.fromkeys((*services[key].dependents, dependent))
+    services[key] = replace(services[key], dependents=tuple(dependents))
 
 
 def _unit(properties: Mapping[str, str]) -> Service:
-    def names(*keys: str) -> tuple[str, ...]:
-        return tuple(dict.fromkeys(unit_list(" ".join(properties.get(key, "") for key in keys))))
-
+    names = partial(listed_units, properties)
+    is_oneshot = properties.get("Type") == "oneshot"
+    # An active oneshot unit stands for a service if a boot starts it, or if it can be stopped.
+    stands_for_service = properties.get("ActiveState") != "activating" and any(
+        map(properties.get, ("ExecStop", "WantedBy", *_DEPENDENTS))
+    )
     triggers = names("TriggeredBy")
     has_socket = any(name.endswith(".socket") for name in triggers)
     is_bus_activated = (properties.get("Type"), properties.get("UnitFileState")) == (
@@ -137,57 +186,11 @@ def _unit(properties: Mapping[str, str]) -> Service:
         dependents=names(*_DEPENDENTS),
         triggers=triggers,
         has_main_process=properties.get("MainPID", "0") != "0",
-        is_oneshot=properties.get("Type") == "oneshot",
+        is_oneshot=is_oneshot,
+        is_job=is_oneshot and not stands_for_service,
+        controller="Pacemaker" if "/50-pacemaker.conf" in properties.get("DropInPaths", "") else "",
         is_temporary=properties.get("Transient") == "yes",
         starts_on_demand=(has_socket or is_bus_activated) and properties.get("Restart") == "no",
         refuses_stop="yes" in names("RefuseManualStop", "RefuseManualStart"),
         ends_host=bool({*names(*_ACTIONS)} - {"none"}),
     )
-
-
-def _parse_containers(lines: Sequence[str]) -> dict[str, Service]:
-    """Return the containers by id. One that shares another's network is that one's dependent."""
-    rows = [json.loads(line) for line in lines if line]
-    containers = {}
-    for identifier, path, image, labels, removed, privileged, devices, added, network in rows:
-        name = path.removeprefix("/")
-        modes = (f"container:{identifier}", f"container:{name}")
-        is_admin = privileged or any(re.search("NET_ADMIN|ALL", right) for right in added or ())
-        containers[identifier] = Service(
-            name=name,
-            kind="container",
-            image=image,
-            files=frozenset(device["PathOnHost"] for device in devices or ()),
-            dependents=tuple(key_of(row[1][1:], "container") for row in rows if row[-1] in modes),
-            is_temporary=removed,
-            is_privileged=privileged,
-            is_orchestrated=any(label.startswith(_ORCHESTRATORS) for label in labels or ()),
-            administers_network=is_admin and network == "host",
-        )
-    return containers
-
-
-def _parse_processes(
-    lines: Sequence[str], owner_of: Callable[[str], str]
-) -> defaultdict[tuple[str, str], set[str]]:
-    """Return the values of ``pid``, ``comm`` and ``file`` for the key of each service."""
-    owners: dict[str, str] = {}
-    usage: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
-    for match in filter(None, (re.match(r"(\d+)/(\w+):(.*)", line) for line in lines)):
-        pid, field, value = match.groups()
-        if field == "cgroup":
-            owners[pid] = owners.get(pid) or owner_of(value.split(":", 2)[-1])
-            usage[owners[pid], "pid"].add(pid)
-        else:
-            usage[owners.get(pid, ""), field].add(value.removesuffix(" (deleted)"))
-    if not any(owners.values()):
-        raise ValueError("no process could be attributed to a unit")
-    return usage
-
-
-def _login_relays(lines: Sequence[str]) -> set[str]:
-    """Return the ids of the processes at the other end of the ssh server's connections."""
-    rows = [row for line in lines if len(row := line.replace("::ffff:", "").split(None, 5)) == 6]
-    ends = {(row[3].translate(_BRACKETS), row[4].translate(_BRACKETS)): row[5] for row in rows}
-    logins = [pair for pair, processes in ends.items() if _SSH_SERVER.search(processes)]
-    return {pid for pair in logins for pid in re.findall(r"pid=(\d+)", ends.get(pair[::-1], ""))}

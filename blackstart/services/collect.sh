@@ -15,11 +15,31 @@ ls -lnq [0-9]*/fd 2>/dev/null | awk '
         if ((path ~ /^\/dev\// || substr($1, 3, 1) == "w") && !seen[pid, path]++)
             print pid "/file:" path
     }'
+# The container that each attached client runs. Its other arguments may hold secrets.
+grep -lsxE 'docker|podman' [0-9]*/comm | while IFS=/ read -r pid _; do
+    read -r _ _ _ parent _ <"$pid/stat" || continue
+    tr '\0\n' '\n ' <"$pid/cmdline" | awk -v prefix="$pid/client:$parent" '
+        !verb && /^(run|start|exec|compose)$/ { verb = $0 }
+        verb == "run" && !name && (previous == "--name" || sub(/^--name=/, "")) { name = $0 }
+        verb == "start" && !/^-/ { name = $0 }
+        { previous = $0 }
+        END { if (name) print prefix, name }'
+done 2>/dev/null
+:
 
 #: containers
-# Any docker command would start an engine that waits behind its socket.
-@ENGINE_RUNS@ || exit 0
 PATH=$PATH:/snap/bin
-ids=$(docker ps --quiet --no-trunc) || exit
-# shellcheck disable=SC2086
-[ -z "$ids" ] || exec docker inspect --type container --format @FORMAT@ $ids
+list() {
+    ids=$("$1" ps --quiet --no-trunc) || return
+    # shellcheck disable=SC2086
+    [ -z "$ids" ] || rows=$("$1" inspect --type container --format "$2" $ids) || return
+    [ -z "$ids" ] || printf '%s\n' "$rows"
+}
+# A container may be removed between the two commands.
+list_twice() { list "$@" 2>/dev/null || list "$@" || exit; }
+# Any docker command would start an engine that waits behind its socket.
+if @ENGINE_RUNS@; then list_twice docker @DOCKER_FORMAT@; fi
+# Podman would create its storage for root, if only other users have run it so far.
+if [ -d /run/libpod ] && command -v podman >/dev/null && grep -qsx conmon /proc/[0-9]*/comm; then
+    list_twice podman @PODMAN_FORMAT@
+fi

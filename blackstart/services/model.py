@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from blackstart.model.service_target import ServiceKind, ServiceTarget
+from blackstart.model.service_target import (
+    Manager,
+    Namespace,
+    ServiceKind,
+    ServiceTarget,
+    service_key,
+)
 
 RUNNING = frozenset({"active", "reloading", "activating"})
 
@@ -22,12 +28,17 @@ class Service:
         triggers: The sockets, timers and paths that start it.
         ends_host: Whether systemd reboots or powers off the host when the unit ends.
         is_temporary: Whether it disappears when it stops.
-        is_orchestrated: Whether Swarm, Kubernetes or Nomad manages the container.
+        controller: The cluster manager that decides where it runs, such as Pacemaker or Swarm.
+        runner: The unit that runs this container, and ends with it.
+        joins: The namespaces that a sidecar shares, each with the container that owns it.
+        is_job: Whether it does a piece of work once, so that a second start would repeat it.
+        hosts_guests: Whether its cgroup contains a guest or pod.
+        has_unknown_container: Whether it runs a container that could not be identified.
         administers_network: Whether the container may configure the host's own interfaces.
     """
 
     name: str
-    kind: ServiceKind = "unit"
+    manager: Manager = "systemd"
     state: str = "active"
     aliases: tuple[str, ...] = ()
     programs: frozenset[str] = frozenset()
@@ -43,13 +54,23 @@ class Service:
     ends_host: bool = False
     image: str = ""
     is_privileged: bool = False
-    is_orchestrated: bool = False
+    controller: str = ""
+    runner: str = ""
+    joins: tuple[tuple[Namespace, str], ...] = ()
+    is_job: bool = False
+    hosts_guests: bool = False
+    has_unknown_container: bool = False
     administers_network: bool = False
+
+    @property
+    def kind(self) -> ServiceKind:
+        """Whether it is a unit or a container."""
+        return "unit" if self.manager == "systemd" else "container"
 
     @property
     def key(self) -> str:
         """The name that is unique among the units and containers of a host."""
-        return key_of(self.name, self.kind)
+        return service_key(self.name, self.manager)
 
     @property
     def short_name(self) -> str:
@@ -67,8 +88,8 @@ class Service:
 
 
 def key_of(name: str, kind: str) -> str:
-    """Return the key of a unit or container in ``HostServices.by_key``."""
-    return f"container {name}" if kind == "container" else name
+    """Return the key of a unit or Docker container in ``HostServices.by_key``."""
+    return service_key(name, "docker" if kind == "container" else "systemd")
 
 
 @dataclass(frozen=True, slots=True)

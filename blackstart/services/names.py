@@ -1,4 +1,4 @@
-"""The names by which protected services and databases are recognised.
+"""The names by which protected services are recognised.
 
 Each pattern is matched against the start of a unit's name, a container's name and image, and the
 names of its processes, which the kernel cuts to 15 characters. A match ends at a word boundary.
@@ -65,13 +65,6 @@ PROTECTED: Mapping[str, str] = {
     ),
 }
 """The classes of services that ``units: all`` never includes."""
-DATABASE = (
-    r"(.*[-_.])?(postgres\w*|postmaster|postgis|pgvecto\w*|timescale\w*|mysql\w*|maria\w*|percona"
-    r"|mongo\w*|redis|valkey|keydb|dragonfly\w*|etcd|influx\w*|clickhouse|cassandra|scylla\w*"
-    r"|couch\w+|elasticsearch|opensearch|meilisearch|typesense|solr|neo4j|cockroach\w*|rethinkdb"
-    r"|arango\w+|surreal\w*|questdb|qdrant|firebird|mssql|sqlservr|oracle|slapd|dirsrv|rqlited?"
-    r"|prometheus(?![-_])|victoria-?\w+|loki|rrdcached|zookeeper|kafka|rabbitmq|db|database)"
-)
 ENGINE = r"(snap\.docker\.)?dockerd?$|docker-compose$|containerd$|podman$"
 """Container engines, and their clients in a unit that runs a container."""
 

@@ -32,6 +32,8 @@ def describe_choice(
         parts.append(f"{count} more ({' or '.join(UNLISTED)})")
     if parts:
         yield f"`all` omits: {'; '.join(parts)}"
+    if unmatched := ", ".join(choice.unmatched_exclusions):
+        yield f"`exclude_units:` names {unmatched}, which {host} does not run; check the spelling"
 
 
 def describe_undrilled(
@@ -62,6 +64,7 @@ def describe_untried(
             service.short_name
             for service in services.running
             if service.programs
+            and not service.runner
             and protected_class(service) != names.SYSTEM
             and service.target_on(services.host) not in tried
         ]

@@ -402,6 +402,7 @@ def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site
         readiness=lambda: readiness(world),
         backups=partial(simulated_backups, world) if inventory.proxmox else None,
         simulated=True,
+        lists_services=False,
         thread_safe=False,
         ups=SimulatedUps(world) if inventory.rack is not None and inventory.supplies else None,
     )

@@ -93,4 +93,4 @@ def bench(directory: Path, *programs: str) -> Iterator[Bench]:
         for name in programs:
             booted.program(name, f'exec {shlex.quote(str(shutil.which(name)))} "$@"')
         real = {"runner": booted, "clock": QuickClock(), "deadmen": deadman.DeadMen(booted)}
-        yield Bench(booted, replace(site_of(World(shared_site())), **real))
+        yield Bench(booted, replace(site_of(World(shared_site())), lists_services=True, **real))

@@ -122,7 +122,8 @@ def _refuse_service(site: Site, plan: FaultPlan, today: date) -> str | None:
     except DriverError as error:
         return f"the services that `units:` allows on {host} could not be read: {error}"
     target = ServiceTarget(host, **plan.parameters[SERVICE])
-    missing = missing_consent(services, site.inventory.may_break(host)[fault].units, fault, target)
+    consent = site.inventory.may_break(host)[fault]
+    missing = missing_consent(services, consent.units, fault, target, consent.exclude_units)
     if missing is None:
         return None
     problem, names = missing

@@ -12,7 +12,7 @@ import pytest
 from blackstart import ServiceTarget, kill_unit, restart_unit, stop_unit
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults.base import SERVICE
-from blackstart.faults.service_container import KillContainer, StartContainer, StopContainer
+from blackstart.faults.container_steps import KillContainer, StartContainer, StopContainer
 from blackstart.faults.unit_hold import LIST_EDITED_UNITS
 from blackstart.model.deadman import RUN
 from blackstart.simulation.world import World
