@@ -44,6 +44,13 @@ def test_reboot_is_blocked_while_the_other_dns_server_is_down(before_reboot, ans
     assert (blocker.fix, blocker.items) == ("repair pihole first", ("group/dns",))
 
 
+def test_dns_server_that_was_not_queried_is_a_gap(before_reboot):
+    decision = before_reboot(site="two-nodes", inventory=DNS, facts=answers(web=RESOLVES))
+    (gap,) = about_clusters((*decision.warnings, *decision.unread))
+    assert decision.word == "go"
+    assert "dns/pihole is on a machine that is up, but was not queried" in gap.problem
+
+
 def test_host_of_the_broken_dns_server_costs_no_redundancy(before_reboot):
     facts = answers(web=SILENT, pihole=RESOLVES)
     assert not about_clusters(before_reboot(site="two-nodes", inventory=DNS, facts=facts).blockers)

@@ -41,7 +41,7 @@ def refusal(tmp_path):
             read=lambda machines: {name: views[name] for name in views if name in machines},
             survey=lambda found: (found, []),
         )
-        site = {"cluster_views": reader, "inventory": inventory, "kind": SiteKind.REAL}
+        site = {"cluster_views": reader, "inventory": inventory, "simulated": False}
         request = guarding.at(replace(request, plan=plan), **site)
         return guarding.answer("redundancy", request).refusal
 

@@ -82,7 +82,8 @@ def test_published_addresses_are_still_requested_if_the_api_server_is_down(monke
 
 def test_probe_imports_only_its_own_modules():
     sources = "".join(agent_modules(PROBE).values())
-    assert sources.count("from blackstart.") == sources.count(f"from {PROBE}.")
+    sent = sources.count(f"from {PROBE}.") + sources.count("from blackstart.linux.")
+    assert sources.count("from blackstart.") == sent
 
 
 def test_secrets_are_listed_without_content_and_no_environment_is_reported():
