@@ -253,7 +253,7 @@ def _enable_unit_fixes(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
     if enabled:
         yield f"systemctl enable {quote_units(*enabled)}"
     if wanted:
-        yield f"systemctl add-wants {quote_units('multi-user.target', *wanted)}"
+        yield f"systemctl add-wants multi-user.target {quote_units(*wanted)}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")

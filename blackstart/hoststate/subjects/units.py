@@ -326,8 +326,8 @@ def _add_inactive_unit(
     is_final, is_preventive = ended_s is not None and name.endswith(".service"), True
     if file == "static" and was.local and not was.wanted_by:
         text = f"{name} no longer runs: its unit file has no [Install] section"
-        fix = f"systemctl add-wants {quote_units('multi-user.target', name)}"
-        fix += f" && systemctl start {quote_units(name)}"
+        operand = quote_units(name)
+        fix = f"systemctl add-wants multi-user.target {operand} && systemctl start {operand}"
     elif file in ("disabled", "masked"):
         text, is_final = f"{name} no longer runs: its unit file is {file}", True
         fix = f"systemctl {'unmask' if file == 'masked' else 'enable --now'} -- {quoted}"
