@@ -48,7 +48,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
         waive=config.stash[WAIVED],
         attended=is_attended,
         unattended=is_unattended,
-        watched=not is_unattended and bool(is_attended or schedule or is_interactive()),
+        watched=not is_unattended and bool(is_attended or schedule or not is_ci_job()),
         schedule=schedule,
         test=item.nodeid,
         named=is_selected_by_name(config, item.name.partition("[")[0]),
@@ -58,12 +58,12 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
     )
 
 
-def is_interactive() -> bool:
-    """Return whether this process has a terminal, and not one that a CI server provides."""
-    if os.environ.get("CI", "").lower() not in ("", "0", "false"):
+def is_ci_job() -> bool:
+    """Return whether the variable ``CI`` is set and this process has no terminal."""
+    if os.environ.get("CI", "").lower() in ("", "0", "false"):
         return False
     try:  # pytest has redirected the standard streams
         os.close(os.open(os.ctermid(), os.O_RDONLY | os.O_NOCTTY))
     except OSError:
-        return False
-    return True
+        return True
+    return False

@@ -18,7 +18,8 @@ from blackstart.safety.journal import journals, read
 
 NEEDED = 3
 """How often a scenario must pass on a target, with a person watching, before it runs unattended."""
-UNWATCHED = "in CI or without a terminal, this run does not count as an attended pass"
+WATCHED = "without --unattended, a pass counts as attended"
+UNWATCHED = "in CI without a terminal, a pass does not count as attended"
 
 
 class Practised:
@@ -35,7 +36,7 @@ class Practised:
         if refusal := require_proven_switches(request):
             return refusal
         if not terms.unattended:
-            return Pass("a person is watching" if terms.watched else UNWATCHED)
+            return Pass(WATCHED if terms.watched else UNWATCHED)
         site, strength = request.site.inventory.site, request.plan.strength
         passed = count_watched_passes(terms.drills, site, terms.scenario, strength)
         if passed >= NEEDED:

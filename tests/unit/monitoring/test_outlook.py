@@ -15,7 +15,7 @@ from blackstart.model.strength import KEY, STEP
 from blackstart.monitoring import systemd
 from blackstart.monitoring.outlook import next_drill_time, read_outlook
 from blackstart.monitoring.schedule import Pause, Schedule
-from blackstart.plugin.terms import is_interactive
+from blackstart.plugin.terms import is_ci_job
 from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock, lease_directory
 from blackstart.safety.open_faults import PLANNED
@@ -141,12 +141,12 @@ def test_next_drill_is_the_first_after_a_pause(monkeypatch):
 
 @pytest.mark.parametrize(
     ("ci", "terminal", "expected"),
-    [("", os.devnull, True), ("true", os.devnull, False), ("", "missing", False)],
+    [("true", "missing", True), ("true", os.devnull, False), ("", "missing", False)],
 )
-def test_person_is_assumed_only_at_a_terminal_outside_ci(monkeypatch, ci, terminal, expected):
+def test_only_a_run_with_ci_set_and_no_terminal_is_a_ci_job(monkeypatch, ci, terminal, expected):
     monkeypatch.setenv("CI", ci)
     monkeypatch.setattr(os, "ctermid", lambda: terminal)
-    assert is_interactive() is expected
+    assert is_ci_job() is expected
 
 
 def test_logout_warning_is_only_for_a_user_without_lingering(monkeypatch, tmp_path):
