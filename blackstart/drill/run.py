@@ -40,6 +40,7 @@ from blackstart.drill.undeclared import compared_guests, migrated_guests
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.faults.base import (
+    AFFECTED,
     PLAN,
     FaultPlan,
     Healing,
@@ -51,6 +52,7 @@ from blackstart.faults.base import (
 )
 from blackstart.faults.power_loss import PowerLoss
 from blackstart.faults.restore.judge import (
+    NotReturned,
     prove_side_effects_ended,
     require_still_running,
     side_effects,
@@ -287,6 +289,17 @@ class Run:
         self._log.note(proof.detail)
         if isinstance(proof, Unobserved):
             self._log.record_unproven(Reason.NOT_RECOVERED, self._fault.target, proof.detail)
+        elif isinstance(proof, NotReturned):
+            for key, reason in proof.causes.items():
+                self._log.record_judgement(
+                    Judgement(
+                        name=Reason.NOT_HEALED,
+                        target=self._fault.target,
+                        verdict=Verdict.FAIL,
+                        reason=reason,
+                        evidence=(f"{AFFECTED}: {key}",),
+                    )
+                )
         elif not proof.holds:
             reason = f"the target did not recover by itself: {proof.detail}"
             self._log.record_failure(Reason.NOT_HEALED, self._fault.target, reason)
@@ -369,6 +382,8 @@ class Run:
         )
         try:
             rollback.send(own, self._fault)
+            waiting = "waiting for the service to start, and for what stopped with it to follow"
+            self._log.note(Note(waiting, NoteKind.WAITING))
             if self._fault.prove_reverted(self._site, own).holds:
                 with self._clock.watching_abort_conditions(self._halted):
                     self._record_healing(prove_side_effects_ended(self._site, self._plan))

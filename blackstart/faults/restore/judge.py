@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import dataclass
+
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.base import FaultPlan, Final, Proof, Unobserved, poll_until_proven
@@ -15,6 +18,13 @@ IDLE_S = paced(30.0)
 """Seconds to wait for a service while nothing is starting."""
 STARTING_S = paced(300.0)
 """Seconds to wait in all."""
+
+
+@dataclass(frozen=True, slots=True)
+class NotReturned(Proof):
+    """A negative ``Proof`` with a sentence for each independent cause, by its service's key."""
+
+    causes: Mapping[str, str]
 
 
 def side_effects(plan: FaultPlan) -> list[RestoreService]:
@@ -54,9 +64,16 @@ def prove_side_effects_ended(site: Site, plan: FaultPlan) -> Proof:
         return proof
     if not pending:
         return Unobserved(False, proof.detail)
-    problems = (_describe(site, host, status) for status in pending)
-    texts = (f"{problem} ({fix})" if fix else problem for problem, fix in problems)
-    return Proof(False, f"{host}: {'; '.join(texts)}")
+    causes: dict[str, str] = {}
+    for status in pending:  # a service comes after those that it requires
+        step = status.step
+        if cause := next((other.key for other in step.requires if other.key in causes), None):
+            causes[cause] += f"; as a result, {step.label} does not work either"
+        elif step.service:
+            problem, fix = _describe(site, host, status)
+            text = f"{problem}, and did not recover by itself"
+            causes[step.service.key] = f"{text} ({fix})" if fix else text
+    return NotReturned(False, f"{host}: {'; '.join(causes.values())}", causes)
 
 
 def _succeeds(site: Site, host: str, test: str) -> bool:

@@ -68,7 +68,7 @@ def with_side_effects(site: Site, plan: FaultPlan) -> FaultPlan:
         manual_undo_commands=tuple(_manual_commands(site, plan.target, undo)),
         parameters={
             **plan.parameters,
-            AFFECTED: [service.key for service in requirements],
+            AFFECTED: sorted(service.key for service in requirements),
             "notices": notices,
         },
     )

@@ -84,7 +84,8 @@ class EngineHost:
         self.site.clock.sleep(60)
         return self.run("box", "sh -s", stdin=undo_script(plan.undo)).ok
 
-    def run(self, host, command, *, timeout_s=60, stdin=""):
+    def run(self, host, command, *, timeout_s=60, stdin=None):
+        stdin = stdin or ""
         if "RefuseManualStop" in stdin:
             return self.lister.run(host, command, timeout_s=timeout_s, stdin=stdin)
         self.site.clock.sleep(2)

@@ -1,0 +1,87 @@
+"""A drill fails if something that went down with its target returns only through the undo."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+import pytest
+
+from blackstart.faults.base import Proof, Reversibility
+from blackstart.faults.service_base import ServiceFault
+from blackstart.model.changes import StopUnit
+from blackstart.simulation.world import World
+from tests.unit.faults.fake_engine import EngineHost
+from tests.unit.services.stock_host import Host
+
+from .drilling import Harness
+from .families import shared_site
+
+
+@dataclass(frozen=True)
+class EngineStop(ServiceFault):
+    """Stops some services of an ``EngineHost``; its plan and undo are the real ones."""
+
+    engine: EngineHost
+    stops: tuple[str, ...]
+    stops_early: tuple[str, ...] = ()
+    target: str = "box"
+    name: str = "service-stop"
+
+    def changes(self, site):
+        return (StopUnit(unit="docker.service"),)
+
+    def plan(self, site):
+        plan = super().plan(self.engine.site)
+        self.engine.stop(*self.stops_early)
+        return plan
+
+    def inject(self, site, plan):
+        self.engine.stop(*self.stops)
+
+    def prove_active(self, site, plan):
+        return Proof(True, "stopped")
+
+
+@dataclass(frozen=True)
+class EngineRestart(EngineStop):
+    name: str = "service-restart"
+    reversibility: Reversibility = Reversibility.SELF_HEALING
+
+    def prove_healed(self, site, plan):
+        return Proof(True, "the engine runs")
+
+
+@pytest.fixture
+def engine(tmp_path):
+    return EngineHost(tmp_path, Host().unit("docker", "dockerd").container("web", "web:1"))
+
+
+@pytest.fixture
+def harness(tmp_path, engine):
+    simulated = Harness(tmp_path, World(shared_site()))
+    runner = simulated.site.runner
+
+    class Runner:
+        forget = staticmethod(runner.forget)
+
+        def run(self, host, command, **options):
+            is_for_engine = "docker" in f"{command} {options.get('stdin')}"
+            return (engine if is_for_engine else runner).run(host, command, **options)
+
+    return replace(simulated, given=replace(simulated.site, runner=Runner()))
+
+
+@pytest.mark.parametrize("fault", [EngineStop, EngineRestart])
+@pytest.mark.parametrize(("others", "verdict"), [([], "pass"), (["web"], "fail")])
+def test_verdict_is_decided_before_the_undo(harness, engine, fault, others, verdict):
+    own = ["docker.service"] if fault is EngineStop else []
+    assert harness.run(fault(engine, (*own, *others))) == verdict
+    assert (engine.starts, harness.open()) == ([*own, *others], ())
+    assert ("fault.restored" in harness.steps()) == bool(others)
+
+
+def test_nothing_is_injected_or_started_if_a_container_stopped_after_the_plan(harness, engine):
+    assert harness.run(EngineStop(engine, ("docker.service",), stops_early=("web",))) == "unproven"
+    assert "the container web has stopped already" in " ".join(harness.watcher.notes)
+    assert "fault.injecting" not in harness.steps()
+    assert (engine.starts, harness.open()) == ([], ())

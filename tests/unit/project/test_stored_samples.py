@@ -1,0 +1,52 @@
+"""The larger samples of stored files, which are kept outside the repository, open whole."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart.cli.main import blackstart
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.files import write_files
+
+ROOT = Path(__file__).parents[3]
+SAMPLES = ROOT.parent / "shared/released"
+
+
+@pytest.fixture(params=["524ef6c2", "c12a0586"])
+def sample(request, tmp_path, monkeypatch):
+    if not (SAMPLES / request.param).is_dir():
+        pytest.skip(f"no recorded files of {request.param} in ../shared")
+    monkeypatch.chdir(shutil.copytree(SAMPLES / request.param, tmp_path / "site"))
+    return tmp_path / "site"
+
+
+def run(*arguments):
+    return CliRunner().invoke(blackstart, arguments, catch_exceptions=False)
+
+
+def test_drills_keep_their_verdicts_and_the_pack_its_signature(sample):
+    drills = sorted(sample.glob("reports/drills/*"))
+    assert [read_directory(drill).unreadable for drill in drills] == [()] * 4
+    assert [write_files(drill).verdict for drill in drills] == ["pass"] * 4
+    inventory = ("--inventory", str(ROOT / "inventory/rack-demo.yaml"))
+    run("history", "--json", "history.json", *inventory)
+    history = json.loads(Path("history.json").read_text())
+    assert not history["unreadable"]
+    assert all(drill.name in str(history) for drill in drills)
+    assert "has no open faults" in run("recover", "--list", *inventory).output
+    assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
+
+
+def test_findings_and_host_states_are_read(sample):
+    assert run("inventory", "check", "site.yaml").exit_code == 0
+    stored = json.loads((sample / "reports/findings/home.json").read_text())
+    listed = run("findings", "list", "--all", "--inventory", "site.yaml").output
+    assert len(re.findall(r"(?m)^[0-9a-f]{8} ", listed)) >= len(stored["findings"]) > 0
+    run("history", "--page", "page.html", "--inventory", "site.yaml")
+    assert "UNREADABLE" not in Path("page.html").read_text()
