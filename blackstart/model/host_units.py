@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from blackstart.model.host_network import InterfaceConfig
 from blackstart.model.observed import Record
@@ -244,19 +244,3 @@ def mount_unit(path: str) -> str:
         path.strip("/"),
     )
     return f"{escaped.replace('/', '-') or '-'}.mount"
-
-
-def property_blocks(lines: Iterable[str]) -> Iterator[dict[str, str]]:
-    """Yield the properties of each unit in the output of ``systemctl show``.
-
-    A block ends at an empty line, or where a property is repeated.
-    """
-    block: dict[str, str] = {}
-    for line in (*lines, ""):
-        name, _, value = line.partition("=")
-        if not line or name in block:
-            if "Id" in block:
-                yield block
-            block = {}
-        if line:
-            block[name] = value

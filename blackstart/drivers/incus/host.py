@@ -277,7 +277,10 @@ def _parse_units(lines: Lines) -> Iterator[IncusUnit]:
 
     A unit that is not enabled still starts if a target wants or requires it.
     """
-    for unit in parse_blocks(lines):
+    units = parse_blocks(lines)
+    if not units:
+        raise ValueError("systemctl lists no units")
+    for unit in units:
         state = unit.get("UnitFileState", "")
         wanting = listed_units(unit, "WantedBy", "RequiredBy")
         linked = any(it.endswith(".target") for it in wanting)
