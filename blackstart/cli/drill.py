@@ -214,11 +214,12 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
             require_consent(inventory, short_path(inventory_file))
         code = location.run(pytest_command(*words), keep=keep)
     if code != UsageError.exit_code and not planned:
-        options = f"--results={site_path(RESULTS)}", "--after-drill"
+        drills = drills_directory(pytest_args)
+        options = f"--results={site_path(RESULTS)}", f"--drills={drills}", "--after-drill"
         with Heartbeat(lambda: _print_labelled("", "still writing the report")).running():
             HERE.run(module_command("blackstart", "report", *options))
         print_overdue_findings(inventory, pytest_args)
-        monitoring.publish_results(inventory, drills_directory(pytest_args))
+        monitoring.publish_results(inventory, drills)
     _print_log_path(site_path(LOG), pytest_args)
     if (code, inventory.rack, extent) == (0, MAIN_RACK, None) and not pytest_args:
         _print_labelled(

@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 import shlex
+from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
+from blackstart.loader.site_directory import find_site_directories
+from blackstart.model.inventory import Inventory
+from blackstart.monitoring.publish import read_status
 from blackstart.reports.drill.allure import render
+from blackstart.reports.history.record import history
+from blackstart.reports.history.status import Status
+from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.safety.private import private_umask
 
 FOLDER = click.Path(file_okay=False, path_type=Path)
@@ -46,15 +53,22 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
 ) -> None:
     """Write an HTML report of past drills and checks.
 
-    The summary page shows verdicts, recovery times and timelines, and needs no other software. The
-    Allure report beside it has every step, attachment and trend. It needs Node.js 20 or later and,
-    the first time, access to the npm registry; the command says what is missing.
+    The overview shows the site's status, what failed and when it was repaired, and each scenario's
+    latest result and recovery times. It needs no other software. The Allure report beside it has
+    every step and attachment. It needs Node.js 20 or later and, the first time, access to the npm
+    registry; the command says what is missing.
 
     Exit code 0: the report was written, whatever its verdicts; 1: there is nothing to report.
     """
     with private_umask():
         index = render(
-            results, drills, out, single_file=not folder, say=click.echo, after_drill=after_drill
+            results,
+            drills,
+            out,
+            single_file=not folder,
+            say=click.echo,
+            after_drill=after_drill,
+            read_status=_read_status,
         )
     if open_hint and folder:
         served = "python3 -m http.server --bind 127.0.0.1 8000 --directory "
@@ -62,3 +76,14 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
         click.echo(f"to view the report at http://127.0.0.1:8000/, run: {served}")
     elif open_hint:
         click.echo(f"to view the report, open {index.as_uri()} in a browser")
+
+
+def _read_status(inventory: Inventory, file: str, drills: Path) -> Status:
+    """Read the status that the site's status page shows."""
+    if drills.match(str(DRILLS)):
+        directories = SiteDirectories(results=drills.parents[1])
+    else:
+        directories, _ = find_site_directories(Path(file), inventory.site)
+    with using_directories(directories):
+        past = history(inventory, drills, datetime.now(UTC).date())
+        return read_status(inventory, past, drills, file)

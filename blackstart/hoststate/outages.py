@@ -278,6 +278,9 @@ def _running(state: HostState, read_s: float = 0.0) -> Iterator[tuple[str, _Proc
         name, age_s = f"container {key}", _credible_age_s(container.age_s, state)
         if container.status == "running" and not may_be_stopped(state, name):
             yield name, _Process(age_s, container.restarts, container.health, name in answering)
+    for key, details in (state.engines.value or {}).items():
+        if details.engine == "podman" and not may_be_stopped(state, name := f"container {key}"):
+            yield name, _Process(_process_age_s(name, state))
     for _, pod in state.kubernetes.value.local_pods() if state.kubernetes.value else ():
         if pod.is_ready:
             # Without a readiness probe, only a read can show when it began to serve.
@@ -304,6 +307,15 @@ def _running_in(
     for service, process in _running(inside):
         age_s = None if process.age_s is None else process.age_s - delay_s
         yield _in_guest(name, service), process._replace(age_s=age_s)
+
+
+def _process_age_s(name: str, state: HostState) -> int | None:
+    """Return the age of a service's oldest process when the read began, if that was recorded."""
+    behaviour = state.behaviour.value
+    if behaviour is None or name not in behaviour.services or not behaviour.taken_at:
+        return None
+    started_at = int(behaviour.unix_time(behaviour.services[name].start))
+    return _credible_age_s(max(state.taken_at - started_at, 0), state)
 
 
 def _credible_age_s(age_s: int | None, state: HostState) -> int | None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Generator
+from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -94,8 +96,8 @@ def _junit_properties(
 ) -> list[tuple[str, object]]:
     """Return the JUnit XML properties of a drill or check.
 
-    They hold the verdict (JUnit has no "unproven"), the drill's directory, and whether it was
-    simulated or ran on twins.
+    They hold the verdict (JUnit has no "unproven"), the drill's directory and recovery time, and
+    whether it was simulated or ran on twins.
     """
     marked = item.get_closest_marker("drill") or item.get_closest_marker("check")
     if marked is None or report.skipped:
@@ -109,7 +111,20 @@ def _junit_properties(
         found.append(("drill", used.options.directory.name))
         if used.site.kind is not SiteKind.REAL:
             found.append((used.site.kind.value, "true"))
+        found += _recovery_properties(used.options.directory)
     return found
+
+
+def _recovery_properties(directory: Path) -> list[tuple[str, object]]:
+    """Return a drill's recovery time and budget in seconds; nothing if it has no such time."""
+    from blackstart.reports.history.record import read_stored_drill
+    from blackstart.safety.drill_cache import READ_ERRORS
+
+    with suppress(*READ_ERRORS):
+        attempt = read_stored_drill(directory).attempt
+        if attempt.recovery_s is not None:
+            return [("recovery_s", attempt.recovery_s), ("budget_s", attempt.applied_budget_s)]
+    return []
 
 
 def _unshown_reasons(report: pytest.TestReport, error: BaseException | None) -> list[str]:

@@ -8,6 +8,8 @@ a word, so none depends on its colour. On a narrow screen, each row of a wide ta
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 STYLE = """
@@ -77,6 +79,18 @@ WIDE = 4
 Row = Sequence[str]
 
 
+class Link(NamedTuple):
+    """A table cell that links to ``url``."""
+
+    text: str
+    url: str
+
+
+def format_minute(at: datetime) -> str:
+    """Format a time as ``2026-01-01 00:00 UTC``."""
+    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+
+
 def new_page(title: str, style: str = "") -> tuple[Element, Element]:
     """Return an empty page and its body; ``style`` is appended to the shared style."""
     root = Element("html", lang="en")
@@ -103,6 +117,13 @@ def paragraph(body: Element, text: str, kind: str = "") -> None:
     SubElement(body, "p", {"class": kind} if kind else {}).text = text
 
 
+def collapsed(body: Element, label: str) -> Element:
+    """Add a section that opens with a click on its label, and return it."""
+    details = SubElement(body, "details")
+    SubElement(details, "summary").text = label
+    return details
+
+
 def bullet_list(body: Element, items: Iterable[str]) -> None:
     """Add a bulleted list."""
     held = SubElement(body, "ul")
@@ -123,7 +144,9 @@ def bar(body: Element, share: float, about: str) -> None:
     SubElement(drawn, "rect", {"x": "0", "y": "0", "height": "4", "width": f"{used}"})
 
 
-def table(body: Element, title: str, columns: Row, rows: Iterable[Row], tag: str = "h2") -> None:
+def table(
+    body: Element, title: str, columns: Row, rows: Iterable[Sequence[str | Link]], tag: str = "h2"
+) -> None:
     """Add a table, below a heading if it has a title. Add nothing if there are no rows."""
     rows = tuple(rows)
     if not rows:
@@ -142,6 +165,9 @@ def table(body: Element, title: str, columns: Row, rows: Iterable[Row], tag: str
         line = SubElement(inner, "tr")
         for number, text in enumerate(row):
             cell = SubElement(line, "td")
+            if isinstance(text, Link):
+                SubElement(cell, "a", href=text.url).text = text.text
+                continue
             cell.text, found, target = text.partition("[")
             if found:  # a line may end before the target of a scenario
                 SubElement(cell, "wbr").tail = f"[{target}"

@@ -13,7 +13,6 @@ import re
 import shutil
 import tempfile
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from hashlib import md5
@@ -24,20 +23,21 @@ from typing import Any
 
 from blackstart.errors import UsageError
 from blackstart.reports.drill import allure_program, overview
+from blackstart.reports.drill.allure_history import save_report, stage_history
+from blackstart.reports.drill.allure_input import stage_recovery_times, stage_results
 from blackstart.reports.drill.allure_program import ALLURE_VERSION, RENDER_TIMEOUT_S, NoReport
 from blackstart.reports.drill.allure_results import (
     CATEGORIES,
     drill_of,
     results_in,
     write_metadata,
-    write_result,
 )
 from blackstart.reports.drill.contents import Contents, load_report_contents
-from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.overview import DRILLS, MARK, Allure
-from blackstart.reports.evidence.page import page
+from blackstart.reports.drill.drill_pages import DRILLS, update_drill_pages
+from blackstart.reports.drill.overview import MARK, Allure
+from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.safety.private import write_private
 
 # --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #
@@ -133,7 +133,11 @@ class _ResourceCollector(HTMLParser):
 NAME = "blackstart"
 INDEX, PAGE = "index.html", "allure.html"
 HISTORY = "history.jsonl"
-HISTORY_LIMIT = 100
+CHARTS = (
+    {"type": "currentStatus", "title": "Latest results"},
+    {"type": "statusDynamics", "title": "Earlier runs"},
+)
+"""Allure's other charts describe a large test suite, or durations that are not recovery times."""
 LIBRARIES = ("blackstart", "pytest", "allure-pytest")
 REPORTS = (MARK, "window.allureReportOptions")
 """Markers that identify a report's ``index.html``; earlier versions wrote the second."""
@@ -148,12 +152,13 @@ def render(  # noqa: PLR0913 - a keyword each
     single_file: bool = True,
     say: Callable[[str], object] = lambda _: None,
     after_drill: bool = False,
+    read_status: StatusReader | None = None,
 ) -> Path:
     """Write the HTML report, and return the path of its ``index.html``.
 
     ``drills`` and ``out`` default to folders beside ``results``, where ``history.jsonl`` holds the
     trends. With ``single_file``, the Allure page opens from disk; otherwise it needs a web server.
-    If a drill's pytest process died without writing an Allure result, one is generated.
+    Without ``read_status``, the headline counts the drills' results.
 
     The overview is written before the Allure page, because installing Allure needs the network,
     which may be what is broken. If the Allure page cannot be made, the overview says why, and so
@@ -164,37 +169,31 @@ def render(  # noqa: PLR0913 - a keyword each
     """
     home = results.resolve().parent
     drills, out = drills or home / "drills", (out or home / "html").resolve()
-    found = load_report_contents(results, drills)
+    found = load_report_contents(results, drills, read_status=read_status)
     if not found.all_drills and not found.results:
         raise NoReport(f"nothing to show: no results in {results}, no drills in {drills}")
     if not _may_replace_folder(out):
         raise UsageError(
             f"{out} contains files that are not a report; choose a new folder with --out"
         )
-    with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
-        plain, full = Path(aside) / "plain", Path(aside) / "full"
-        _write_drill_pages(found, plain / DRILLS)
-        _publish_report(plain, out, found, Allure(missing=UNFINISHED))
-        say(f"report: {out / INDEX}")
-        try:
-            # First, since drawing the pictures for Allure takes seconds for each drill.
-            launcher = allure_program.allure_launch_command(retry=not after_drill)
-            sources = _prepare_result_directories(found, results, Path(aside))
-            _run_allure_generate(launcher, sources, full, home / HISTORY, single_file=single_file)
-            allure = Allure(PAGE, _drill_urls_in_allure(sources, full), served=not single_file)
-        except NoReport as error:
-            if not after_drill:
-                say(f"the Allure report was not generated: {error}")
-            _publish_report(plain, out, found, Allure(missing=str(error)))
-        else:
-            (plain / DRILLS).rename(full / DRILLS)
-            _publish_report(full, out, found, allure)
+    _write_own_pages(out, found, Allure(missing=UNFINISHED))
+    say(f"report: {out / INDEX}")
+    try:
+        launcher = allure_program.allure_launch_command(retry=not after_drill)
+        with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
+            made = Path(aside) / "html"
+            allure = _generate_allure(launcher, found, results, made, single_file=single_file)
+            _replace_allure_files(made, out)
+    except NoReport as error:
+        if not after_drill:
+            say(f"the Allure report was not generated: {error}")
+        allure = Allure(missing=str(error))
+    _write_overview(out, found, allure)
     return out / INDEX
 
 
 def render_without_allure(drills: Path, since: float, out: Path, later: str) -> Path:
-    """Write the report without Allure, for the drills that began at the Unix time ``since`` or
-    later.
+    """Write the report without Allure, after a run that began at the Unix time ``since``.
 
     ``later`` tells the reader how to get the Allure page. Raises the same errors as ``render``.
     """
@@ -203,9 +202,7 @@ def render_without_allure(drills: Path, since: float, out: Path, later: str) -> 
         raise NoReport(f"nothing to show: no drills in {drills}")
     if not _may_replace_folder(out):
         raise UsageError(f"{out} contains files that are not a report; move that folder elsewhere")
-    with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
-        _write_drill_pages(found, Path(aside) / DRILLS)
-        _publish_report(Path(aside), out, found, Allure(missing=later))
+    _write_own_pages(out, found, Allure(missing=later))
     return out / INDEX
 
 
@@ -215,64 +212,50 @@ def versions() -> dict[str, str]:
     return found | {"Python": platform.python_version(), "Allure": ALLURE_VERSION}
 
 
-def _write_drill_pages(found: Contents, folder: Path) -> None:
-    """Write a page with the full results of each readable drill."""
-    folder.mkdir(parents=True)
-    for drill in found.all_drills:
-        if drill.details is not None:
-            text = page(read_directory(drill.directory), drill.details.summary)
-            (folder / f"{drill.directory.name}.html").write_text(text, "utf-8")
+def _write_own_pages(out: Path, found: Contents, allure: Allure) -> None:
+    out.mkdir(parents=True, exist_ok=True)
+    _write_overview(out, found, allure)  # first, because it marks the folder as a report
+    update_drill_pages((drill.directory for drill in found.all_drills), out / DRILLS)
 
 
-def _prepare_result_directories(found: Contents, results: Path, aside: Path) -> list[Path]:
-    """Return the directories of Allure results, generating those that drills lack."""
-    made_up = aside / "made-up"
-    made_up.mkdir()
-    known = {drill_of(result) for result in found.results}
-    summaries = []
-    for drill in found.all_drills:
-        if drill.details is None:
-            continue
-        summaries.append(drill.details.summary)
-        if drill.directory.name not in known:
-            with suppress(OSError):  # a drill that cannot be written to is shown as it is
-                write_files(drill.directory)
-            write_result(drill.directory, made_up)
-    sources = [path for path in (results.resolve(), made_up) if results_in(path)]
-    if not sources:
-        raise NoReport("none of the drills could be read")
-    write_metadata(sources[0], summaries, versions())
-    return sources
-
-
-def _run_allure_generate(
-    launcher: list[str], sources: list[Path], out: Path, history: Path, *, single_file: bool
-) -> None:
-    aside = out.parent
-    again = _is_already_in_history(history, sources)
-    config = aside / "allurerc.json"
-    config.write_text(json.dumps(_allure_configuration(history, single_file, again), indent=1))
+def _generate_allure(
+    launcher: list[str], found: Contents, results: Path, out: Path, *, single_file: bool
+) -> Allure:
+    """Generate the Allure report in ``out``, whose parent is an empty temporary directory."""
+    aside, reports = out.parent, results.resolve().parent / HISTORY
+    staged, history, config = aside / "results", aside / HISTORY, aside / "allurerc.json"
+    latest = stage_results(found, results, staged)
+    if not results_in(staged):
+        raise NoReport("no drill has a result that can be read")
+    summaries = [drill.details.summary for drill in found.drills if drill.details is not None]
+    for directory in (staged, results) if found.results else (staged,):
+        write_metadata(directory, summaries, versions())
+    stage_history(found, latest, reports, history)
+    metrics = {"performance": stage_recovery_times(latest, staged)}
+    config.write_text(json.dumps(_allure_configuration(history, single_file) | metrics))
     options = ["--config", str(config), "--output", str(out), "--cwd", str(aside)]
-    command = [*launcher, "generate", *options, *map(str, sources)]
-    allure_program.run(command, RENDER_TIMEOUT_S, cwd=aside)
+    allure_program.run([*launcher, "generate", *options, str(staged)], RENDER_TIMEOUT_S, cwd=aside)
     if not (out / INDEX).exists():
         raise NoReport(f"Allure {ALLURE_VERSION} succeeded but wrote no {INDEX}")
     patch_allure_page(out / INDEX, single_file=single_file)
     (out / INDEX).rename(out / PAGE)
+    save_report(history, reports)
+    return Allure(PAGE, _drill_urls_in_allure(staged, out), served=not single_file)
 
 
-def _allure_configuration(history: Path, single_file: bool, again: bool) -> dict[str, Any]:
+def _allure_configuration(history: Path, single_file: bool) -> dict[str, Any]:
     options: dict[str, Any] = {
         "reportName": NAME,
         "singleFile": single_file,
         "reportLanguage": "en",
         "groupBy": ["feature", "story"],
+        "charts": CHARTS,
+        "sections": ["charts"],
     }
     return {
         "name": NAME,
         "historyPath": str(history),
-        "historyLimit": HISTORY_LIMIT,
-        "appendHistory": not again,
+        "appendHistory": True,
         # Allure 3.18 ignores categories.json. With an invalid regex here, it exits with 0 and
         # writes no page.
         "categories": CATEGORIES,
@@ -280,25 +263,14 @@ def _allure_configuration(history: Path, single_file: bool, again: bool) -> dict
     }
 
 
-def _is_already_in_history(history: Path, sources: list[Path]) -> bool:
-    """Return whether the latest report in Allure's history was made from the same results.
-
-    If so, the trends must not count them twice.
-    """
-    lines = history.read_text().splitlines() if history.exists() else []
-    last = json.loads(lines[-1])["testResults"].values() if lines else ()
-    newest = max(result["start"] for source in sources for result in results_in(source))
-    return newest in {item["start"] for item in last}
-
-
-def _drill_urls_in_allure(sources: list[Path], made: Path) -> Mapping[str, str]:
+def _drill_urls_in_allure(results: Path, made: Path) -> Mapping[str, str]:
     """Map each drill's id to its URL in the Allure page, omitting drills that are not in it.
 
     Allure names a result by the MD5 of its ``uuid``.
     """
     text = (made / PAGE).read_text("utf-8")
     found = {}
-    for result in (result for source in sources for result in results_in(source)):
+    for result in results_in(results):
         drill = drill_of(result)
         place = md5(result["uuid"].encode(), usedforsecurity=False).hexdigest()
         file = f"data/test-results/{place}.json"
@@ -320,19 +292,17 @@ def _may_replace_folder(out: Path) -> bool:
     return any(mark in text for mark in REPORTS)
 
 
-def _publish_report(made: Path, out: Path, found: Contents, allure: Allure) -> None:
-    """Add the overview and replace the old report, keeping its Allure page if none is new."""
-    keep = bool(allure.missing) and (out / PAGE).is_file()
-    if keep:
+def _write_overview(out: Path, found: Contents, allure: Allure) -> None:
+    """Write the overview. Without a new Allure page, it links to the previous one."""
+    if allure.missing and (out / PAGE).is_file():
         allure = replace(allure, page=PAGE)
-    text = overview.page(found, allure, datetime.now(UTC))
-    (made / INDEX).write_text(text, "utf-8")
-    out.parent.mkdir(parents=True, exist_ok=True)
-    arriving = out.with_name(f".{out.name}.new")
-    shutil.rmtree(arriving, ignore_errors=True)
-    if keep:  # with its data, if it was made with --folder
-        shutil.copytree(out, arriving, ignore=lambda at, _: [DRILLS] if Path(at) == out else [])
-    shutil.copytree(made, arriving, dirs_exist_ok=True)
-    if out.exists():
-        shutil.rmtree(out)
-    arriving.rename(out)
+    write_private(out / INDEX, overview.page(found, allure, datetime.now(UTC)))
+
+
+def _replace_allure_files(made: Path, out: Path) -> None:
+    for path in set(out.iterdir()) - {out / INDEX, out / DRILLS}:
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+    shutil.copytree(made, out, dirs_exist_ok=True)

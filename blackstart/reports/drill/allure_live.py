@@ -20,7 +20,7 @@ from blackstart.model.questions import TITLES
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill import story
-from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.safety.terms import Note
@@ -103,7 +103,7 @@ class AllureObserver:
         except BlackstartError as error:
             allure.attach(str(error), "No summary", allure.attachment_type.TEXT)
         else:
-            _add_allure_labels(summary)
+            _add_allure_labels(recorded, summary)
             allure.dynamic.description_html(story.html_description(summary, directory))
             if not allure_commons.plugin_manager.is_registered(_QUESTIONS_FIRST):
                 allure_commons.plugin_manager.register(_QUESTIONS_FIRST)
@@ -117,14 +117,14 @@ class AllureObserver:
             allure.attach.file(str(item.path), item.name, item.mime, suffix)
 
 
-def _add_allure_labels(summary: Summary) -> None:
+def _add_allure_labels(recorded: Recorded, summary: Summary) -> None:
     allure.dynamic.epic(story.EPIC)
     allure.dynamic.feature(summary.fault)
     allure.dynamic.story(summary.scenario.partition("[")[0])
     allure.dynamic.label(story.DRILL_LABEL, summary.id)
     # Excluded from the identity by which Allure finds the same drill in past reports.
     allure.dynamic.parameter("fault", summary.fault, excluded=True)
-    for name, value in story.strength_parameters(summary).items():
+    for name, value in story.measured_parameters(recorded, summary).items():
         allure.dynamic.parameter(name, value, excluded=True)
     if summary.kind is not SiteKind.REAL:
         allure.dynamic.title(story.title(summary))

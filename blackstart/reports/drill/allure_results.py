@@ -1,7 +1,7 @@
 """Reads Allure results, and writes those that no running test produces.
 
 These are the report's metadata (environment, categories, executor), and results generated from the
-directories of drills whose pytest process died. Allure's own models and writer are used.
+directories of drills whose own result is gone or was never written. Allure's own models and writer are used.
 """
 
 from __future__ import annotations
@@ -26,10 +26,12 @@ from allure_commons.model2 import (
 from allure_commons.types import LabelType
 from allure_commons.utils import md5, represent
 
+from blackstart.model.questions import TITLES
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill import story
 from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.gist import list_causes
 from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summary_of
 
@@ -38,7 +40,17 @@ STATUS = {
     Verdict.FAIL: Status.FAILED,
     Verdict.UNPROVEN: Status.BROKEN,
 }
+FAILED_ROWS = "Failed: "
+"""Begins the message of a failed drill in the report, before the rows of its verdict that failed."""
 CATEGORIES = [
+    *(
+        {
+            "name": FAILED_ROWS + title,
+            "matchedStatuses": ["failed"],
+            "messageRegex": rf"^{FAILED_ROWS}{title}[\s\S]*",
+        }
+        for title in TITLES.values()
+    ),
     {
         "name": "Refused: a guard stopped the drill before any change",
         "matchedStatuses": ["broken"],
@@ -49,7 +61,7 @@ CATEGORIES = [
         "matchedStatuses": ["broken"],
     },
     {
-        "name": "Failed: something did not recover as required",
+        "name": "Failed: another assertion or check",
         "matchedStatuses": ["failed"],
     },
 ]
@@ -162,13 +174,14 @@ def write_result(directory: Path, results: Path) -> None:
         _to_milliseconds(recorded.last_drill_entry.wall),
     )
     if summary.verdict is not Verdict.PASS:
-        result.statusDetails = StatusDetails(message=summary.reason)
+        causes = list_causes(summary) if summary.verdict is Verdict.FAIL else ()
+        result.statusDetails = StatusDetails(message="\n".join(causes) or summary.reason)
     result.labels = _allure_labels(summary)
     result.parameters = [
         Parameter(name="fault", value=represent(summary.fault), excluded=True),
         *(
             Parameter(name=name, value=represent(value), excluded=True)
-            for name, value in story.strength_parameters(summary).items()
+            for name, value in story.measured_parameters(recorded, summary).items()
         ),
         Parameter(name="node", value=represent(parameter)),
         *(Parameter(name=story.WORLD, value=value) for value in world),

@@ -1,4 +1,4 @@
-"""Selects what a report shows: the drills and tests of a pytest run, or else the latest drills.
+"""Select what a report shows: each site's latest results, the latest run, and all earlier drills.
 
 A scenario's own assertion may fail after its drill has passed; the worse verdict counts.
 """
@@ -6,8 +6,7 @@ A scenario's own assertion may fail after its drill has passed; the worse verdic
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -15,23 +14,25 @@ from typing import Any
 
 from blackstart.errors import JournalError
 from blackstart.model.site_kind import SiteKind
-from blackstart.model.strength import Strength
 from blackstart.model.verdict import Verdict, worst
 from blackstart.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
+from blackstart.reports.drill.budget import Budget, applied_budget
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.earlier import hold_note
 from blackstart.reports.drill.gist import Gist, key_points_of, recovery_s
 from blackstart.reports.drill.memory_curve import MemoryCurve, memory_curve_of
 from blackstart.reports.drill.questions import describe_origin, rows_of_drill
-from blackstart.reports.drill.summary import Summary, stored_summary, summary_of
+from blackstart.reports.drill.sites import SiteReview, StatusReader, review_drills, review_real_site
+from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.drill.track import Timeline, timeline_of
+from blackstart.reports.history.record import STORED_DRILLS, Attempt, StoredDrill
 from blackstart.reports.questions import Row
 from blackstart.reports.survival.collect import survival_of_drills
 from blackstart.reports.survival.model import Survival
 from blackstart.safety import journal
+from blackstart.safety.drill_cache import READ_ERRORS
 
-MOST_DRILLS = 30
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
 FOUND = "blackstart.errors.Found: "
 """The prefix of a failed check's message, which Allure would count as a broken test."""
@@ -47,6 +48,7 @@ class Details:
     summary: Summary
     gist: Gist
     took_s: float | None
+    budget: Budget
     marks: tuple[str, ...]
     timeline: Timeline | None
     hold_note: str = ""
@@ -57,7 +59,7 @@ class Details:
 
 @dataclass(frozen=True, slots=True)
 class Drill:
-    """A drill in a report, without its samples; ``details`` is ``None`` if it cannot be read."""
+    """A drill in a report, without its samples. An earlier or unreadable one has no details."""
 
     directory: Path
     verdict: Verdict
@@ -84,9 +86,11 @@ class Test:
 class Contents:
     """The drills and tests that a report shows, oldest first.
 
-    - ``earlier``: drills that have been repeated since.
     - ``results``: pytest's Allure results.
-    - ``older``: how many drills were left out.
+    - ``drills``: the latest results and runs, and any drill that is unreadable or left a fault.
+    - ``earlier``: all other drills.
+    - ``latest_run``: those of ``drills`` that the last command ran.
+    - ``stored``: every readable drill, by directory.
     - ``forecasts``: the files with each site's latest power forecast.
     - ``survival``: what each site's services have survived in all of its real drills.
     """
@@ -96,7 +100,10 @@ class Contents:
     earlier: Sequence[Drill]
     tests: Sequence[Test]
     skipped: int
-    older: int
+    kind: SiteKind
+    sites: Sequence[SiteReview]
+    latest_run: Sequence[Drill]
+    stored: Mapping[Path, StoredDrill]
     forecasts: Sequence[Path] = ()
     survival: Sequence[Survival] = ()
 
@@ -106,81 +113,105 @@ class Contents:
         return sorted((*self.earlier, *self.drills), key=lambda drill: drill.directory.name)
 
 
-def load_report_contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
-    """Read the Allure results and the drills, and select those that the report shows.
+def load_report_contents(
+    results: Path, drills: Path, since: float = 0.0, read_status: StatusReader | None = None
+) -> Contents:
+    """Read the Allure results and the stored drills of one kind: real, twin or simulated.
 
-    If there are results, the report covers their pytest run. That includes drills that began during
-    it but have no result, because pytest died. Without results, it has the last ``MOST_DRILLS``
-    drills that began at the Unix time ``since`` or later.
+    The latest run has the drills of ``results``, or those that began at the Unix time ``since`` or
+    later. The report reviews their sites or, without such drills, all sites. A simulation is not
+    compared with earlier ones, because each may simulate other failures.
     """
     given = results_in(results)
     ended = {name: result for result in given if (name := drill_of(result)) is not None}
-    every = [
-        path
-        for path in _list_drill_directories(drills, ended)
-        if not since or _drill_start_time(path) >= since
+    kind, every = _read_drills(drills, ended, since)
+    stored = {path: drill for path, drill in every.items() if isinstance(drill, StoredDrill)}
+    run = _drills_of_run(stored, ended, since)
+    newest = [path for path, drill in stored.items() if not drill.plan_only][-1:]
+    if run and newest and newest[0].name > run[-1].name:  # pytest died, or wrote no results
+        run = [*run, *newest] if stored[newest[0]].attempt.verdict is Verdict.UNPROVEN else newest
+    reviewed = run if run and kind is SiteKind.SIMULATED else stored
+    sites = [
+        review_real_site(site, stored, read_status)
+        if kind is SiteKind.REAL
+        else review_drills(site, (stored[path] for path in reviewed))
+        for site in dict.fromkeys(stored[path].site for path in run or stored)
     ]
-    recent = every[-MOST_DRILLS:]
-    if given:
-        oldest = min(result["start"] for result in given) // 1000
-        directories = [
-            path
-            for path in every
-            if path.name in ended or (path in recent and _drill_start_time(path) >= oldest)
-        ]
-    else:
-        directories = recent
-    shown = [_load_drill(path, ended.get(path.name)) for path in directories]
-    names = {path.name for path in directories}
+    current = {attempt.drill: attempt for site in sites for attempt in _current_drills(site)}
+    shown = {
+        path: _load_drill(path, ended.get(path.name), current.get(path.name))
+        for path in every
+        if path.name in current or path in run or path not in stored
+    }
+    names = {path.name for path in every}
     others = [result for result in given if drill_of(result) not in names]
     tests = [test for test in map(_parse_test_result, others) if test is not None]
-    current, earlier = (shown, []) if given else _split_latest_and_superseded(shown)
-    older = 0 if given else len(every) - len(recent)
-    summaries = [it.details.summary for it in shown if it.details is not None]
-    sites = {summary.site for summary in summaries if not summary.twin}
-    forecasts = [
-        file for file in saved_forecast_files(drills) if not summaries or file.stem in sites
-    ]
+    powered = {site.name for site in sites if kind is not SiteKind.TWIN}
     today = datetime.now(UTC).date()
-    survival = [survival_of_drills(site, drills, today) for site in _real_sites(summaries, every)]
-    skipped = len(others) - len(tests)
-    return Contents(given, current, earlier, tests, skipped, older, forecasts, survival)
+    return Contents(
+        results=given,
+        drills=list(shown.values()),
+        earlier=[
+            Drill(path, drill.attempt.verdict, drill.attempt.reason)
+            for path, drill in stored.items()
+            if path not in shown
+        ],
+        tests=tests,
+        skipped=len(others) - len(tests),
+        kind=kind,
+        sites=sites,
+        latest_run=[shown[path] for path in run or newest if path in shown],
+        stored=stored,
+        forecasts=[own for own in saved_forecast_files(drills) if not sites or own.stem in powered],
+        survival=[
+            survival_of_drills(site.name, drills, today, site.inventory)
+            for site in sites
+            if kind is SiteKind.REAL
+        ],
+    )
 
 
-def _real_sites(shown: Sequence[Summary], directories: Sequence[Path]) -> list[str]:
-    """Return the sites of the real drills that are shown, or else that of the latest drill."""
-    with suppress(JournalError, OSError, ValueError, LookupError):
-        shown = shown or [stored_summary(directories[-1])]
-    return sorted({summary.site for summary in shown if summary.kind is SiteKind.REAL})
-
-
-def _list_drill_directories(drills: Path, of_run: Collection[str]) -> list[Path]:
-    """Return the directories of one kind of drill, oldest first.
-
-    That is the kind of the drills that are named in ``of_run``. Without any, real drills are
-    preferred to twin drills, and those to simulated ones.
-    """
-    with suppress(JournalError):
-        kinds = [[path.parent for path in journal.journals(drills, kind)] for kind in SiteKind]
-        return max(kinds, key=lambda paths: (any(it.name in of_run for it in paths), bool(paths)))
-    return []
-
-
-def _drill_start_time(directory: Path) -> float:
-    """Return when a drill began; for an unreadable journal return now, so that it is shown."""
+def _read_drills(
+    drills: Path, names: Collection[str], since: float
+) -> tuple[SiteKind, dict[Path, StoredDrill | Exception]]:
+    """Return the drills of the latest run's kind, or else of the most real kind, oldest first."""
     try:
-        return journal.read(directory / journal.FILE_NAME).entries[0].wall
-    except (JournalError, OSError, IndexError):
-        return datetime.now(UTC).timestamp()
+        kinds = [
+            (kind, cache.read(file.parent for file in journal.journals(drills, kind)))
+            for kind, cache in STORED_DRILLS.items()
+        ]
+    except JournalError:
+        return SiteKind.REAL, {}
+    return max(kinds, key=lambda own: (bool(_drills_of_run(own[1], names, since)), bool(own[1])))
 
 
-def _load_drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
+def _drills_of_run(
+    stored: Mapping[Path, StoredDrill | Exception], names: Collection[str], since: float
+) -> list[Path]:
+    return [
+        path
+        for path, drill in stored.items()
+        if path.name in names
+        or (isinstance(drill, StoredDrill) and 0 < int(since) <= drill.attempt.started.timestamp())
+    ]
+
+
+def _current_drills(site: SiteReview) -> Iterator[Attempt]:
+    for line, result in site.latest:
+        yield from (result, line.newest_drill, line.deciding_drill)
+        yield from (attempt for attempt in line.attempts if attempt.open_faults)
+
+
+def _load_drill(
+    directory: Path, result: Mapping[str, Any] | None, attempt: Attempt | None
+) -> Drill:
+    """Read a drill. ``attempt`` is its entry in the record, which later evidence may have amended."""
     test = None if result is None else _parse_test_result(result)
     try:
         recorded = read_directory(directory)
         summary = summary_of(recorded)
         gist = key_points_of(recorded, summary)
-    except (JournalError, OSError, ValueError, LookupError) as error:
+    except READ_ERRORS as error:
         verdict = worst([Verdict.UNPROVEN, *([test.verdict] if test else [])])
         return Drill(directory, verdict, f"the drill's files cannot be read: {error}")
     reason = summary.reason if summary.verdict is Verdict.PASS else gist.cause
@@ -189,10 +220,14 @@ def _load_drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
     verdict = worst([summary.verdict, *([test.verdict] if test else [])])
     if test is not None and verdict is not summary.verdict:
         reason = f"the scenario ended with: {test.reason}"
+    elif attempt is not None and attempt.verdict is not summary.verdict:
+        verdict, reason = attempt.verdict, attempt.reason
+    took_s = recovery_s(recorded, summary)
     details = Details(
         summary=summary,
         gist=gist,
-        took_s=recovery_s(recorded, summary),
+        took_s=took_s,
+        budget=applied_budget(summary, recorded.subjects, took_s),
         marks=recorded.verdict_qualifiers,
         timeline=timeline_of(recorded, summary),
         hold_note=hold_note(recorded, summary),
@@ -213,28 +248,3 @@ def _parse_test_result(result: Mapping[str, Any]) -> Test | None:
         verdict = Verdict.FAIL
     reason = re.sub(r"^[\w.]+: ", "", message.strip())
     return Test(result["name"], verdict, "" if verdict is Verdict.PASS else reason)
-
-
-def _split_latest_and_superseded(drills: Iterable[Drill]) -> tuple[list[Drill], list[Drill]]:
-    """Split drills into the latest run of each scenario, and the earlier runs.
-
-    An unproven drill does not displace an earlier pass or failure: both count as latest. Neither
-    does a weaker drill displace a failure.
-    """
-    current: list[Drill] = []
-    earlier: list[Drill] = []
-    known: set[object] = set()
-    proven: dict[object, list[Strength]] = {}
-    for drill in reversed(list(drills)):
-        it = drill.details.summary if drill.details else None
-        key = drill.directory if it is None else (it.site, it.scenario, it.fault, it.targets)
-        strength = Strength() if it is None else it.strength
-        if drill.verdict is Verdict.FAIL:
-            replaced = any(later.covers(strength) for later in proven.get(key, ()))
-        else:
-            replaced = key in (known if drill.verdict is Verdict.UNPROVEN else proven)
-        (earlier if replaced else current).append(drill)
-        known.add(key)
-        if drill.verdict is not Verdict.UNPROVEN:
-            proven.setdefault(key, []).append(strength)
-    return current[::-1], earlier[::-1]

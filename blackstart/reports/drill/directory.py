@@ -112,6 +112,12 @@ class Recorded:
         steps = self.journal.of("differences")
         return _DIFFERENCES.validate_python(steps[-1].data["differences"]) if steps else ()
 
+    @property
+    def restarted_by_undo(self) -> str:
+        """The services that the undo had to start again, as a list for display."""
+        entries = self.journal.of("fault.restored")
+        return ", ".join(name for entry in entries for name in entry.data["services"])
+
     def command_line(self, words: str) -> str:
         """Return a blackstart command line for this drill's site, to print in its report."""
         return blackstart_command(words, inventory=self.begin_entry.data.get("inventory"))
@@ -157,6 +163,14 @@ def read_subjects(directory: Path) -> tuple[Subject, ...]:
         return _SUBJECTS.validate_python(begin.data.get("subjects", []))
     except (JournalError, IndexError, ValidationError):
         return ()
+
+
+def service_logs(directory: Path) -> dict[str, Path]:
+    """Return the files with the redacted logs of the services that a drill lost, by title."""
+    return {
+        f"Logs of the failed services on {file.stem.removeprefix('services-')}": file
+        for file in sorted(directory.glob("services-*.log"))
+    }
 
 
 @lru_cache(maxsize=1)

@@ -8,14 +8,16 @@ from dataclasses import dataclass
 from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.coverage import Coverage
 from blackstart.model.quantities import format_duration
+from blackstart.model.questions import repeats_comparison
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.text import join_first
 from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import Summary
-from blackstart.reports.findings.deficiency import finding_target, id_of
+from blackstart.reports.findings.drill_runs import finding_ids
 from blackstart.suites.judge import NAME as SUITE
 
 MOST = 5
@@ -38,28 +40,30 @@ class Gist:
 
 def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
     """Return the key points of a drill."""
-    took_s, budget = recovery_s(recorded, summary), format_duration(summary.budget_s)
+    took_s = recovery_s(recorded, summary)
+    budget = applied_budget(summary, recorded.subjects, took_s)
     if took_s is not None and summary.twin:
         said = (
             f"not measured: the twins took {format_duration(took_s)}, and no budget applies to them"
         )
     elif took_s is not None:
-        relation = "over" if took_s > summary.budget_s else "within"
-        what = describe_recovered(summary)
-        said = f"{what} recovered in {format_duration(took_s)}, {relation} the {budget} budget"
+        relation = "over" if took_s > budget.seconds else "within"
+        what, limit = describe_recovered(summary), format_duration(budget.seconds)
+        said = f"{what} recovered in {format_duration(took_s)}, {relation} the {limit} "
+        said += budget.key or "budget"
         if last := describe_last(summary, took_s):
             said += f"; the last was {last}"
     elif not summary.complete:
-        said = f"not measured: the drill did not finish (budget {budget})"
+        said = f"not measured: the drill did not finish ({budget})"
     elif summary.marks.active_at is None:
-        said = f"not measured: no fault took effect (budget {budget})"
+        said = f"not measured: no fault took effect ({budget})"
     elif unrecovered_subjects(summary):
-        said = f"not everything had recovered when the drill ended (budget {budget})"
+        said = f"not everything had recovered when the drill ended ({budget})"
     elif lost := [str(service) for service in slowest_first(summary) if service.is_lost]:
-        said = f"{join_first(lost, MOST, ', ')} had not recovered when the drill ended"
+        said = f"{join_first(lost, MOST, ', ')} had not recovered when the drill ended ({budget})"
     else:
-        said = f"no probe saw an outage (budget {budget})"
-    share = None if took_s is None or summary.twin else took_s / summary.budget_s
+        said = f"no probe saw an outage ({budget})"
+    share = None if took_s is None or summary.twin else took_s / budget.seconds
     return Gist(
         explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
     )
@@ -146,6 +150,13 @@ def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str 
     return carrier is not None and (carrier in gone or _runs_on_failed_host(carrier, gone, under))
 
 
+def list_causes(summary: Summary) -> list[str]:
+    """Return each result behind a drill's verdict, without those that only sum up others."""
+    results = summary.judgements_with(summary.verdict)
+    causes = [item for item in results if not repeats_comparison(item)] or results
+    return [f"{item.name} [{item.target}]: {item.reason}" for item in causes]
+
+
 def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
     if summary.kind is not SiteKind.REAL:
         yield from (
@@ -165,14 +176,12 @@ def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
     if summary.refused:
         yield from summary.refused
         return
-    wrong = summary.judgements_with(summary.verdict)
-    for item in wrong[:MOST]:
-        yield f"{item.name} [{item.target}]: {item.reason}"
+    wrong = list_causes(summary)
+    yield from wrong[:MOST]
     if len(wrong) > MOST:
         yield f"{len(wrong) - MOST} more are listed below"
     if summary.verdict is Verdict.FAIL:
-        keys = ((summary.scenario, it.name, finding_target(summary, it)) for it in wrong[:MOST])
-        ids = " ".join(dict.fromkeys(map(id_of, keys)))
+        ids = " ".join(finding_ids(summary))
         assign = recorded.command_line(f"findings assign OWNER {ids} --due DAY")
         yield f"assign an owner and a due date: {assign}"
     elif not summary.plan_only:

@@ -1,4 +1,4 @@
-"""The report's overview page: each drill's verdict, recovery time and timeline, failures first.
+"""The report's overview page: the site's status, its failures and repairs, and each scenario.
 
 It is one file without scripts, and needs neither Node.js nor matplotlib. The Allure page beside it
 has every step, attachment and trend.
@@ -6,36 +6,51 @@ has every step, attachment and trend.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from textwrap import shorten
-from urllib.parse import quote
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.forecast.report import measured_score
 from blackstart.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.model.host_comparison import COLUMNS
 from blackstart.model.quantities import format_duration
-from blackstart.model.site_kind import TWIN_LIMITS
+from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.text import join_first
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.verdict import Verdict
 from blackstart.power import picture
 from blackstart.power.page import add_forecasts
-from blackstart.reports.drill import memory_curve, question_table, track
+from blackstart.reports.drill import memory_curve, question_table, repairs, runs, track, trend
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
+from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.gist import describe_gaps
+from blackstart.reports.drill.latest import count_verdicts, report_headline
 from blackstart.reports.drill.service_times import describe_last
+from blackstart.reports.history.hosts import WORST_FIRST
+from blackstart.reports.history.record import Line
+from blackstart.reports.history.status import Headline
+from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.titles import drill_title
-from blackstart.runtime.invocation import blackstart_command
-from blackstart.ui.web import bar, bullet_list, headline, new_page, paragraph, serialise_page, table
+from blackstart.ui.web import (
+    bar,
+    bullet_list,
+    collapsed,
+    format_minute,
+    headline,
+    new_page,
+    paragraph,
+    serialise_page,
+    table,
+)
 
 STYLE = (
     track.STYLE
     + question_table.STYLE
+    + repairs.STYLE
+    + trend.STYLE
     + picture.STYLE
     + memory_curve.STYLE
     + survival_page.STYLE
@@ -46,8 +61,9 @@ article { border-left: .25rem solid var(--unproven); padding: .125rem 0 .125rem 
   grid-template-columns: minmax(0, 19.5rem) minmax(0, 1fr) }
 article[data-verdict=fail] { border-color: var(--fail) }
 article[data-verdict=pass] { border-color: var(--pass) }
-article > header, article > p, article > ul { grid-column: 1 / -1 }
+article > header, article > p, article > :is(ul, details, section) { grid-column: 1 / -1 }
 article > header { display: flex; flex-wrap: wrap; gap: 0 1rem; align-items: baseline }
+article > section { border-top: 1px solid var(--line); margin-top: .5rem; padding-top: .375rem }
 article h2 { margin: 0; font-size: 1.0625rem }
 article header p:last-child:not(:nth-child(2)) { margin-left: auto }
 article p, article ul { margin: .125rem 0 }
@@ -59,16 +75,10 @@ article p.took { margin: 0 } .took b { font-size: 1.5rem; line-height: 1.25 }
 ID = "blackstart-report"
 MARK = f'<body id="{ID}">'
 """The markup that identifies an overview page."""
-DRILLS = "drills"
-"""The folder beside the overview that has a page for each drill (``evidence/page.py``)."""
 BRIEF_FROM = 8
 """With this many drills or more, passed ones show all of their targets in one row."""
 MOST = 5
 """The maximum number of items that a list shows; the rest are counted."""
-LONGEST = 220
-"""The maximum length of a reason, in characters; the Allure page has the full text."""
-ORDER = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
-WORDS = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", Verdict.PASS: "passed"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,42 +97,37 @@ class Allure:
 
 def page(contents: Contents, allure: Allure, now: datetime) -> str:
     """Render the overview page as HTML."""
-    every = [*(it.verdict for it in contents.drills), *(it.verdict for it in contents.tests)]
-    summaries = [it.details.summary for it in contents.drills if it.details is not None]
-    sites = ", ".join(dict.fromkeys(it.site for it in summaries))
+    summaries = [drill.details.summary for drill in contents.drills if drill.details is not None]
+    sites = ", ".join(site.name for site in contents.sites)
     root, body = new_page(f"blackstart: {sites or 'report'}", STYLE)
     body.set("id", ID)
-    marks = dict.fromkeys(mark for it in contents.drills if it.details for mark in it.details.marks)
-    headline(body, "h1", worst(every), _format_verdict_counts(contents), marks)
-    began = sorted(_format_minute(it.started) for it in summaries)
-    span = [began[0], began[-1]][: len(set(began))] if began else []
-    about = [sites, " to ".join(span), f"written {now:%Y-%m-%d %H:%M} UTC"]
-    paragraph(body, " · ".join(filter(None, about)), "faint")
+    _add_headline(body, contents)
+    paragraph(body, " · ".join(filter(None, (sites, f"written {format_minute(now)}"))), "faint")
     _add_allure_link(body, allure)
     for survival in contents.survival:
         survival_page.add_link(body, survival)
-    brief = len(contents.drills) >= BRIEF_FROM
+    is_real, with_site = contents.kind is SiteKind.REAL, len(contents.sites) > 1
+    for site in contents.sites:
+        if is_real and any(len(line.attempts) > 1 for line in site.lines):
+            title = f"Latest results of {site.name}" if with_site else "Latest results"
+            runs.add_latest_results(body, title, contents, site.latest)
+        repairs.add_findings(body, site, now, with_site=with_site)
+    lines = {result.drill: line for site in contents.sites for line, result in site.latest}
     for drill in _sort_worst_first(contents.drills):
-        _add_drill_card(body, drill, allure, brief=brief)
-    shown = [drill.details.summary for drill in contents.drills if drill.details is not None]
-    if gaps := [*describe_gaps(shown, everything=True)]:
-        folded = SubElement(body, "details")
-        SubElement(folded, "summary").text = f"What these drills did not compare ({len(gaps)})"
-        bullet_list(folded, gaps)
+        name = drill.directory.name
+        card = SubElement(body, "article", {"data-verdict": drill.verdict.value, "id": name})
+        _fill_drill_card(card, drill, allure, brief=len(contents.drills) >= BRIEF_FROM)
+        if name in lines and len(lines[name].attempts) > 1:
+            _add_past_runs(SubElement(card, "section"), lines[name], with_times=is_real)
+    if gaps := [*describe_gaps(summaries, everything=True)]:
+        bullet_list(collapsed(body, f"What these drills did not compare ({len(gaps)})"), gaps)
+    for site in contents.sites:
+        runs.add_twin_results(body, site.status.history.twins if site.status else ())
     _add_other_tests(body, contents)
     for survival in contents.survival:
-        survival_page.add_survival(body, survival, with_site=len(contents.survival) > 1)
+        survival_page.add_survival(body, survival, with_site=with_site)
     add_forecasts(body, contents.forecasts)
-    if contents.older:
-        command = blackstart_command("history")
-        line = f"{contents.older} older drills are not shown; to list them: {command}"
-        paragraph(body, line, "faint")
-    if contents.earlier:
-        held = SubElement(body, "details")
-        label = f"Earlier runs of these drills ({len(contents.earlier)})"
-        SubElement(held, "summary").text = label
-        for drill in reversed(contents.earlier):
-            _add_drill_card(held, drill, allure, brief=True)
+    runs.add_other_drills(body, contents)
     by_site = environments(summaries)
     for site, parts in by_site.items():
         title = "Real and stand-in components" + f": {site}" * (len(by_site) > 1)
@@ -130,23 +135,67 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     return serialise_page(root)
 
 
-def _format_verdict_counts(contents: Contents) -> str:
-    """Return the headline text, which counts the drills and other tests by verdict."""
-    kinds = (("drill", contents.drills), ("test", contents.tests))
-    parts = []
-    for noun, items in kinds:
-        if items:
-            counts = Counter(item.verdict for item in items)
-            ended = ", ".join(f"{counts[it]} {WORDS[it]}" for it in ORDER if counts[it])
-            parts.append(f"{len(items)} {noun}{'s' * (len(items) > 1)}: {ended}")
-    left = sum(drill.has_open_fault for drill in contents.all_drills)
-    return "; ".join([*parts, *([f"FAULTS NOT REVERTED: {left}"] if left else [])])
+def _headlines(contents: Contents) -> Iterator[Headline]:
+    """Yield each site's status, and count the results that are in no site's record."""
+    uncounted = {drill.directory.name: drill.verdict for drill in contents.drills}
+    for site in contents.sites:
+        attempts = (attempt for line in site.lines for attempt in line.attempts)
+        own = {item.drill: item.verdict for item in attempts if item.drill in uncounted}
+        if site.status is not None and own:
+            yield report_headline(site.status, list(own.values()))
+            uncounted = dict(uncounted.items() - own.items())
+    if uncounted:
+        yield count_verdicts("drill", list(uncounted.values()))
+    if contents.tests:
+        yield count_verdicts("test", [test.verdict for test in contents.tests])
+
+
+def _add_headline(body: Element, contents: Contents) -> None:
+    """Add the worst headline with its reason, then the others, and the latest run."""
+    ordered = sorted(_headlines(contents), key=lambda own: WORST_FIRST.index(own.verdict))
+    first, *others = ordered or [Headline(Verdict.UNPROVEN, "UNPROVEN", "No drill has run")]
+    left = sum(drill.has_open_fault for drill in contents.drills)
+    text = f"{first.text}; FAULTS NOT REVERTED: {left}" if left else first.text
+    marks = () if contents.kind is SiteKind.REAL else (contents.kind.value,)
+    headline(body, "h1", first.verdict, text, marks)
+    body[-1][0].text = first.word
+    if first.detail:
+        paragraph(body, shorten_reason(first.detail))
+    for other in others:
+        paragraph(body, f"{other.word}: {other.text}")
+    for site in contents.sites:
+        if site.book is not None and site.inventory is None:
+            note = f"The inventory of {site.name} cannot be loaded, so only its drills count here."
+            paragraph(body, note, "unproven")
+    if any(site.status for site in contents.sites) or len(contents.all_drills) > 1:
+        _add_latest_run(body, contents)
+
+
+def _add_latest_run(body: Element, contents: Contents) -> None:
+    if not contents.latest_run:
+        return
+    counts = count_verdicts("drill", [drill.verdict for drill in contents.latest_run])
+    first, *others = (contents.stored[drill.directory] for drill in contents.latest_run)
+    line = SubElement(body, "p")
+    line.text = f"Latest run, {format_minute(first.attempt.started)}: "
+    word = SubElement(line, "b", {"class": counts.verdict.value})
+    word.text = "REFUSED" if first.attempt.refused and not others else counts.word
+    word.tail = f" {counts.text if others else drill_title(first.scenario, first.targets)}"
+
+
+def _add_past_runs(section: Element, line: Line, *, with_times: bool) -> None:
+    if with_times:
+        paragraph(section, f"{trend.describe_trend(line)}.", "fail" if line.slower else "")
+        trend.add_chart(section, line)
+    runs.add_runs(section, line)
 
 
 def _sort_worst_first(drills: Iterable[Drill]) -> list[Drill]:
     """Sort drills: unreverted faults first, then by verdict, then newest first."""
     newest_first = list(drills)[::-1]
-    return sorted(newest_first, key=lambda it: (not it.has_open_fault, ORDER.index(it.verdict)))
+    return sorted(
+        newest_first, key=lambda it: (not it.has_open_fault, WORST_FIRST.index(it.verdict))
+    )
 
 
 def _add_allure_link(body: Element, allure: Allure) -> None:
@@ -161,8 +210,7 @@ def _add_allure_link(body: Element, allure: Allure) -> None:
     line[0].tail = " (Allure; opens from a web server only)" if allure.served else " (Allure)"
 
 
-def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
-    card = SubElement(body, "article", {"data-verdict": drill.verdict.value})
+def _fill_drill_card(card: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
     head = SubElement(card, "header")
     details = drill.details
     if details is None:
@@ -173,8 +221,8 @@ def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool)
     title = drill_title(summary.scenario, summary.targets)
     headline(head, "h2", drill.verdict, title, details.marks)
     done = f"{summary.scenario} on {summary.site}"
-    about = f"{done}, {_format_minute(summary.started)}"
-    reason = shorten(drill.reason, LONGEST, placeholder=" ...")
+    about = f"{done}, {format_minute(datetime.fromisoformat(summary.started))}"
+    reason = shorten_reason(drill.reason)
     if drill.verdict is Verdict.PASS:
         paragraph(head, f"{about}: {reason}", "faint")
     else:
@@ -199,23 +247,19 @@ def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool)
         if details.memory is not None and summary.memory is not None:
             paragraph(right, f"Memory of {summary.memory.describe()}", "faint")
             right.append(memory_curve.draw(details.memory))
-    table(card, "", COLUMNS, [row for host in summary.hosts for row in host.table])
+    if rows := [row for host in summary.hosts for row in host.table]:
+        table(collapsed(card, f"Differences after the drill ({len(rows)})"), "", COLUMNS, rows)
     unmeasured = [it.distrusted for it in summary.probes if it.distrusted is not None]
     if unmeasured:
         paragraph(card, f"Not measured: {join_first(unmeasured, MOST, '; ')}", "faint")
-    to_do = [shorten(it, LONGEST, placeholder=" ...") for it in details.gist.to_do]
-    to_do = [item for item in to_do if item.removesuffix(" ...") not in drill.reason]
+    to_do = [without_log_metadata(item) for item in details.gist.to_do if item not in drill.reason]
     if to_do:
         bullet_list(card, to_do)
 
 
-def _format_minute(started: str) -> str:
-    return f"{datetime.fromisoformat(started):%Y-%m-%d %H:%M} UTC"
-
-
 def _add_recovery_time(body: Element, details: Details) -> None:
     """Add a drill's recovery time, and a bar that compares it with its objective (RTO)."""
-    took_s, budget_s = details.took_s, details.summary.budget_s
+    took_s, budget_s = details.took_s, details.budget.seconds
     if details.summary.twin:
         paragraph(body, TWIN_LIMITS, "faint")
         return
@@ -231,7 +275,8 @@ def _add_recovery_time(body: Element, details: Details) -> None:
     shown.text = format_duration(took_s)
     shown.tail = f", {'TOO LATE: ' if late else ''}budget {format_duration(budget_s)}"
     bar(body, took_s / budget_s, f"{took_s / budget_s:.0%} of the objective")
-    paragraph(body, f"Times since {details.origin}.", "faint")
+    source = f" The budget is the {details.budget.key}." if details.budget.key else ""
+    paragraph(body, f"Times since {details.origin}.{source}", "faint")
     if last := describe_last(details.summary, took_s):
         paragraph(body, f"The last was {last}.", "faint")
     if details.hold_note:
@@ -242,7 +287,7 @@ def _add_drill_links(body: Element, drill: Drill, allure: Allure) -> None:
     """Add links to the drill's own page and to its entry in the Allure page."""
     name = drill.directory.name
     line = SubElement(body, "p", {"class": "faint"})
-    SubElement(line, "a", href=f"{DRILLS}/{quote(name)}.html").text = "Full results"
+    SubElement(line, "a", href=page_url(name)).text = "Full results"
     if name in allure.places:
         line[0].tail = " · "
         SubElement(line, "a", href=allure.places[name]).text = "Steps and files"
@@ -252,7 +297,7 @@ def _add_other_tests(body: Element, contents: Contents) -> None:
     """Add a table of the tests without a drill, such as checks, that did not pass."""
     wrong = sorted(
         (it for it in contents.tests if it.verdict is not Verdict.PASS),
-        key=lambda it: ORDER.index(it.verdict),
+        key=lambda it: WORST_FIRST.index(it.verdict),
     )
     rows = ((it.verdict.value, it.name, shorten(it.reason, 400)) for it in wrong)
     table(body, "Other tests", ("", "test", "reason"), rows)

@@ -20,9 +20,15 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill import memory_curve, service_times
-from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
+from blackstart.reports.drill.directory import (
+    RECOVERY,
+    TIMELINE,
+    Recorded,
+    read_directory,
+    service_logs,
+)
 from blackstart.reports.drill.earlier import hold_note
-from blackstart.reports.drill.gist import key_points_of
+from blackstart.reports.drill.gist import key_points_of, recovery_s
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import Summary
@@ -147,6 +153,7 @@ def _format_journal_entry(entry: Entry) -> str:
 def list_attachments(directory: Path) -> list[Exhibit]:
     """Return the drill's files to attach to its Allure result, the most useful first."""
     candidates = (
+        *((name, file.name, "text/plain") for name, file in service_logs(directory).items()),
         ("Timeline of outages", f"{TIMELINE}.png", "image/png"),
         ("Recovery time against budget", f"{RECOVERY}.png", "image/png"),
         ("Timeline (SVG)", f"{TIMELINE}.svg", "image/svg+xml"),
@@ -183,9 +190,11 @@ def _html_table(*rows: tuple[str, ...]) -> str:
     return f"<table>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
 
 
-def strength_parameters(summary: Summary) -> dict[str, str]:
-    """Return the fault's parameters and its measured length, for Allure's list of parameters."""
+def measured_parameters(recorded: Recorded, summary: Summary) -> dict[str, str]:
+    """Return the fault's strength and the recovery time, for Allure's list of parameters."""
     parameters = summary.strength.formatted()
+    if not summary.twin and (took_s := recovery_s(recorded, summary)) is not None:
+        parameters["recovery time"] = format_duration(took_s)
     if summary.fault_duration_s is not None:
         parameters["measured duration"] = format_duration(summary.fault_duration_s)
     return parameters

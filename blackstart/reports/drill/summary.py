@@ -24,6 +24,7 @@ from blackstart.forecast.model import STEP, Forecast, Score
 from blackstart.model import host_comparison, service_outages, strength
 from blackstart.model.memory_samples import MemoryImpact
 from blackstart.model.quantities import format_duration
+from blackstart.model.questions import repeats_comparison
 from blackstart.model.service_outages import HostOutages, Measure
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.strength import Strength
@@ -369,6 +370,7 @@ def _explain_verdict(recorded: Recorded) -> str:
         return f"all {len(wrong)} results passed"
     if not wrong:
         return "no invariant was evaluated"
+    wrong = [item for item in wrong if not repeats_comparison(item)] or wrong
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
     return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].reason}{more}"
 

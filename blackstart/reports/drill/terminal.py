@@ -27,6 +27,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.text import count
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
 from blackstart.reports.drill.gist import describe_gaps, recovery_s, warnings_of
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
@@ -96,6 +97,8 @@ def _detail_lines(recorded: Recorded, summary: Summary) -> Iterator[Line]:
     if summary.fault_duration_s is None and (lasted_s := held_s(recorded)):
         yield Line("duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True)
     yield from _effect_lines(summary)
+    if recorded.restarted_by_undo:
+        yield Line("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
     yield from (replace(line, brief=True) for line in _problem_lines(summary))
     yield from (Line("warning", text, brief=True) for text in warnings_of(summary))
     yield from _passed_lines(summary)
@@ -135,7 +138,8 @@ def _describe_recovery(recorded: Recorded, summary: Summary) -> str:
         return f"{_describe_outcome(summary)}; times since {origin}"
     if took_s is not None:
         when = f"{format_duration(took_s)} after" if took_s else "when"
-        return f"everything was back {when} {origin} (budget {format_duration(summary.budget_s)})"
+        budget = applied_budget(summary, recorded.subjects, took_s)
+        return f"everything was back {when} {origin} (budget {format_duration(budget.seconds)})"
     has_outage = any(probe.outage is not None or probe.distrusted for probe in summary.probes)
     if has_outage or any(host.services or host.untimed for host in summary.services):
         return f"{_describe_outcome(summary)}; times since {origin}"

@@ -13,7 +13,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
 from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.reports.drill import question_table, service_times, track
-from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.directory import Recorded, service_logs
 from blackstart.reports.drill.earlier import hold_note
 from blackstart.reports.drill.gist import describe_gaps, key_points_of
 from blackstart.reports.drill.questions import rows_of_drill
@@ -78,6 +78,9 @@ def page(
         ("", "invariant", "target", "evidence"),
         [(item.verdict.value, item.name, item.target, item.reason) for item in summary.invariants],
     )
+    for heading, file in service_logs(recorded.directory).items():
+        SubElement(body, "h2").text = heading
+        SubElement(SubElement(body, "p"), "code").text = file.read_text("utf-8", "replace")
     table(body, "Gaps", (), [(gap,) for gap in describe_gaps([summary], everything=True)])
     table(body, service_times.TITLE, service_times.COLUMNS, service_times.table_rows(summary))
     for item in summary.invariants:
@@ -125,6 +128,8 @@ def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) ->
     headline(body, "h1", summary.verdict, title, recorded.verdict_qualifiers)
     paragraph(body, gist.cause)
     question_table.add_questions(body, rows_of_drill(recorded, summary))
+    if recorded.restarted_by_undo:
+        paragraph(body, f"The undo restarted {recorded.restarted_by_undo}.")
     if summary.twin:
         paragraph(body, f"The real site was not tested. {TWIN_LIMITS}")
     paragraph(body, f"Recovery (RTO): {gist.recovery}.")
@@ -160,7 +165,7 @@ def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable
     if not summary.twin:
         covered = "the probes and the compared services" if summary.services else "only the probes"
         yield "recovery time covers", covered
-    limit = "timeout" if summary.twin else "objective"
+    limit = "timeout" if summary.twin else "objective of the scenario"
     yield limit, f"everything recovered and stable within {format_duration(summary.budget_s)}"
 
 

@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
-from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.model.text import count
@@ -19,7 +18,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import explain_verdict
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.deficiency import ON_TWINS, VERIFY, Deficiency
+from blackstart.reports.findings.deficiency import ON_TWINS, VERIFY, Deficiency, FindingState
 from blackstart.reports.findings.strengths import describe_settings
 from blackstart.reports.findings.table import urgent_first
 from blackstart.reports.history import page_style
@@ -38,17 +37,25 @@ from blackstart.reports.history.table import (
     undrilled_faults,
 )
 from blackstart.reports.history.verifications import Verification
+from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.survival.collect import survival_of_site
 from blackstart.reports.titles import drill_title, operation_title
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.ui.web import bar, bullet_list, new_page, paragraph, serialise_page, table
+from blackstart.ui.web import (
+    bar,
+    bullet_list,
+    collapsed,
+    format_minute,
+    new_page,
+    paragraph,
+    serialise_page,
+    table,
+)
 
 STRIP_LENGTH = 30
 MAX_FINDINGS = 8
 """The number of findings that are shown unfolded."""
-MAX_REASON = 200
-"""The maximum length of a reason on the page, in characters."""
 NONE = "none"
 """The ``data-verdict`` of something that has no result."""
 STATES: Mapping[tuple[Method | None, Verdict], str] = {
@@ -110,24 +117,16 @@ def _add_element(
     return element
 
 
-def _format_minute(at: datetime) -> str:
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
-
-
-def _truncate_reason(text: str) -> str:
-    return text if len(text) <= MAX_REASON else f"{text[:MAX_REASON].rstrip()}..."
-
-
 def _add_banner(parent: Element, site: Status, now: datetime) -> None:
     top = _add_element(parent, "div", "top")
     _add_element(top, "b", text=site.inventory.site)
-    _add_element(top, "span", "faint", f"Updated {_format_minute(now)}")
+    _add_element(top, "span", "faint", f"Updated {format_minute(now)}")
     headline = site.headline
     banner = _add_element(parent, "header", "banner", verdict=headline.verdict)
     word = _add_element(SubElement(banner, "h1"), "span", headline.verdict.value, headline.word)
     word.tail = f" {headline.text}"
     if headline.detail:
-        paragraph(banner, _truncate_reason(headline.detail))
+        paragraph(banner, shorten_reason(headline.detail))
     if any(it.open_faults and not it.simulated for ln in site.history.lines for it in ln.attempts):
         _add_command_hint(banner, "Revert it: ", "recover", site)
     elif not site.verified.runs and headline.verdict is Verdict.UNPROVEN:
@@ -148,7 +147,7 @@ def _add_host_tile(parent: Element, host: Host) -> None:
         state = "Not safe in a power cut"
     _add_element(tile, "p", "state", state)
     reason = decisive.reason if decisive else ""
-    paragraph(tile, _truncate_reason(reason) or LIMITS.get(host.deciding_test_method, ""), "faint")
+    paragraph(tile, shorten_reason(reason) or LIMITS.get(host.deciding_test_method, ""), "faint")
     methods = _add_element(tile, "dl", "methods")
     for method in Method:
         found = host.results.get(method)
@@ -160,7 +159,7 @@ def _add_host_tile(parent: Element, host: Host) -> None:
         _add_element(cell, "dd", text=found.verdict.value if found else "not run")
         if found is not None:
             _add_element(cell, "dd", text=f"{found.at.astimezone(UTC):%Y-%m-%d}").set(
-                "title", _format_minute(found.at)
+                "title", format_minute(found.at)
             )
 
 
@@ -175,8 +174,8 @@ def _add_clusters_section(parent: Element, site: Status) -> None:
         row = _add_element(card, "div", "service", verdict=summary.verdict)
         _add_element(row, "b", "state", summary.title)
         for text in summary.lines:
-            paragraph(row, _truncate_reason(text), "faint")
-    paragraph(parent, f"As of {_format_minute(site.last.taken_at)}, one host at a time.", "faint")
+            paragraph(row, shorten_reason(text), "faint")
+    paragraph(parent, f"As of {format_minute(site.last.taken_at)}, one host at a time.", "faint")
 
 
 def _add_services_section(parent: Element, site: Status) -> None:
@@ -190,7 +189,7 @@ def _add_services_section(parent: Element, site: Status) -> None:
         label = f"{host}: {count(len(rows), 'service')}" + f", {failed} with a problem" * bool(
             failed
         )
-        details = _add_collapsed_section(parent, label)
+        details = collapsed(parent, label)
         if failed or len(hosts) == 1:
             details.set("open", "")
         card = _add_element(details, "div", "card services")
@@ -200,7 +199,7 @@ def _add_services_section(parent: Element, site: Status) -> None:
             day = f", {it.at.astimezone(UTC):%Y-%m-%d}" if it.at else ""
             paragraph(row, it.text + day, "faint")
             if it.at:
-                row.set("title", _format_minute(it.at))
+                row.set("title", format_minute(it.at))
 
 
 def _add_history_section(parent: Element, site: Status) -> None:
@@ -262,23 +261,23 @@ def _add_verify_row(parent: Element, runs: Sequence[Verification]) -> None:
         last.verdict,
         last.decision,
         "Verify",
-        f"{_format_minute(last.at)}; {describe_scope(last)}",
+        f"{format_minute(last.at)}; {describe_scope(last)}",
     )
     _add_verdict_strip(
         row,
         [
-            (it.verdict, f"{_format_minute(it.at)}: {it.decision}; {describe_scope(it)}")
+            (it.verdict, f"{format_minute(it.at)}: {it.decision}; {describe_scope(it)}")
             for it in runs
         ],
     )
     if last.reason:
-        paragraph(row, _truncate_reason(last.reason))
+        paragraph(row, shorten_reason(last.reason))
 
 
 def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot]) -> None:
     last = boots[-1]
     title = f"Observed reboot of {last.host}"
-    row = _add_history_row(parent, last.verdict, last.verdict, title, _format_minute(last.at))
+    row = _add_history_row(parent, last.verdict, last.verdict, title, format_minute(last.at))
     _add_verdict_strip(row, [(it.verdict, it.summary) for it in boots])
     paragraph(row, last.summary)
 
@@ -286,12 +285,12 @@ def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot]) -> None:
 def _add_drill_row(parent: Element, site: Status, line: Line, *, twin: bool = False) -> None:
     last = line.reported_drill
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
-    subtitle = "; ".join(filter(None, (_format_minute(last.started), last.strength.describe())))
+    subtitle = "; ".join(filter(None, (format_minute(last.started), last.strength.describe())))
     if last is not line.newest_drill:
-        subtitle += f"; a weaker drill passed {_format_minute(line.newest_drill.started)}"
+        subtitle += f"; a weaker drill passed {format_minute(line.newest_drill.started)}"
     elif last.verdict is not Verdict.PASS:
         subtitle += (
-            f"; last passed {_format_minute(line.last_passed_at)}"
+            f"; last passed {format_minute(line.last_passed_at)}"
             if line.last_passed_at
             else "; never passed"
         )
@@ -305,12 +304,12 @@ def _add_drill_row(parent: Element, site: Status, line: Line, *, twin: bool = Fa
     else:
         _add_recovery_time(SubElement(row, "div"), last)
     for note in _drill_row_notes(site, line):
-        paragraph(row, _truncate_reason(note))
+        paragraph(row, shorten_reason(note))
 
 
 def _attempt_tooltip(attempt: Attempt) -> str:
     text = (
-        f"{_format_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
+        f"{format_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
     )
     if attempt.strength.values:
         text += f" with {attempt.strength.describe()}"
@@ -322,16 +321,16 @@ def _attempt_tooltip(attempt: Attempt) -> str:
 
 def _add_recovery_time(parent: Element, attempt: Attempt) -> None:
     """Add the recovery time, and a bar that compares it with its objective (RTO)."""
-    objective, took_s = format_duration(attempt.budget_s), attempt.recovery_s
+    objective, took_s = format_duration(attempt.applied_budget_s), attempt.recovery_s
     if took_s is None:
         paragraph(parent, f"No recovery time; objective {objective}", "took")
         return
-    late = took_s > attempt.budget_s
+    late = took_s > attempt.applied_budget_s
     time = _add_element(
         _add_element(parent, "p", "took"), "b", "fail" * late, format_duration(took_s)
     )
     time.tail = f" {'exceeds the' if late else 'of the'} {objective} objective"
-    share = took_s / attempt.budget_s
+    share = took_s / attempt.applied_budget_s
     bar(parent, share, f"Recovery took {share:.0%} of the objective")
 
 
@@ -347,9 +346,11 @@ def _root_cause_of(site: Status, attempt: Attempt) -> str:
     """Return the root cause of a verdict, or the stored reason if the drill's files are damaged."""
     try:
         recorded = read_directory(drill_directory(site.drills, attempt.drill))
-        return explain_verdict(recorded, summary_of(recorded))
+        summary = summary_of(recorded)
     except (JournalError, OSError, ValueError, LookupError):
         return attempt.reason
+    is_amended = summary.verdict is not attempt.verdict  # by later evidence
+    return attempt.reason if is_amended else explain_verdict(recorded, summary)
 
 
 def _add_findings_section(parent: Element, site: Status) -> None:
@@ -366,33 +367,27 @@ def _add_findings_section(parent: Element, site: Status) -> None:
         (f"{len(accepted)} accepted in the inventory", accepted),
     ):
         if group:
-            rows = _add_element(
-                _add_collapsed_section(parent, label) if label else parent, "div", "card rows"
-            )
+            rows = _add_element(collapsed(parent, label) if label else parent, "div", "card rows")
             for item in group:
                 _add_finding_row(rows, site, item)
 
 
-def _add_collapsed_section(parent: Element, label: str) -> Element:
-    details = SubElement(parent, "details")
-    _add_element(details, "summary", text=label)
-    return details
-
-
 def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
     accepted = item.acceptance_reason(site.inventory, site.today)
-    colour = Verdict.FAIL if item.severity is Severity.CRITICAL else Verdict.UNPROVEN
+    colour = Verdict.FAIL if item.blocks else Verdict.UNPROVEN
     row = _add_element(parent, "div", "finding", verdict=NONE if accepted else colour)
     heading = SubElement(row, "h3")
-    _add_element(heading, "span", "tag", item.severity.upper()).tail = " "
+    is_repaired = item.state is FindingState.REPAIRED
+    word = item.state if is_repaired else item.severity
+    _add_element(heading, "span", "tag", word.upper()).tail = " "
     if item.is_of_twins:
         _add_element(heading, "span", "tag", "TWIN", Verdict.UNPROVEN).tail = " "
     if item.is_overdue(site.inventory, site.today):
         _add_element(heading, "span", "tag", "OVERDUE", Verdict.FAIL).tail = " "
-    problem = item.problem.removeprefix(f"{item.target} ")
-    _add_element(
-        heading, "b", text=item.target
-    ).tail = f"{':' * (problem == item.problem)} {problem}"
+    problem = without_log_metadata(item.present_problem)
+    names_target = problem.startswith(f"{item.target} ")
+    target = _add_element(heading, "b", text=item.target)
+    target.tail = problem.removeprefix(item.target) if names_target else f": {problem}"
     if item.source == VERIFY:
         origin = f"found by verify on {item.since:%Y-%m-%d}"
         if fix := site.verified.fixes.get(item.claim, {}).get(item.target):
@@ -404,7 +399,8 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
         if settings := describe_settings(item):
             title += f", with {settings}"
         evidence = drill_directory(site.drills, item.found_by)
-        paragraph(row, f"Fix the cause and repeat the drill: {title}. Evidence: {evidence}")
+        action = "Repeat" if is_repaired else "Fix the cause and repeat"
+        paragraph(row, f"{action} the drill: {title}. Evidence: {evidence}")
     keys = {it.key for it in item.results}
     for note in dict.fromkeys(note for it in site.blockers if it.key in keys for note in it.notes):
         paragraph(row, note.split("; ", 1)[-1], "faint")  # without the age, which would go stale
@@ -412,6 +408,7 @@ def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
         accepted,
         item.claim,
         origin,
+        f"last read {format_minute(item.checked)}" if item.checked else "",
         item.owner and f"owner {item.owner}",
         f"due {item.due}" if item.due else "",
         f"id {item.id}",
@@ -424,12 +421,10 @@ def _add_appendix(parent: Element, site: Status) -> None:
     if site.inventory.supplies:
         add_forecasts(parent, [forecast_path(site.drills, history.site)])
     if undrilled := undrilled_faults(history):
-        details = _add_collapsed_section(
-            parent, f"Permitted but never drilled ({len(history.undrilled)})"
-        )
+        details = collapsed(parent, f"Permitted but never drilled ({len(history.undrilled)})")
         bullet_list(details, (f"{target}: {faults}" for target, faults in undrilled.items()))
     if accuracy := list(forecast_accuracy(history)):
-        details = _add_collapsed_section(parent, "Accuracy of the outage forecasts")
+        details = collapsed(parent, "Accuracy of the outage forecasts")
         table(details, "", ("drills", "result"), accuracy)
     for warning in forecast_warnings(history):
         paragraph(parent, warning, "unproven")

@@ -366,7 +366,8 @@ class StoredDrill(Record):
     score: Score | None
 
 
-def _read_stored_drill(directory: Path) -> StoredDrill:
+def read_stored_drill(directory: Path) -> StoredDrill:
+    """Read one drill. Raises one of ``READ_ERRORS`` if it is damaged."""
     summary = stored_summary(directory)
     is_injected = summary.marks.injected_at is not None
     probes = [probe for probe in summary.probes if probe.subject.startswith(NODE)]
@@ -387,7 +388,7 @@ def _read_stored_drill(directory: Path) -> StoredDrill:
 
 
 STORED_DRILLS = {
-    kind: DrillCache(f"history-{kind}", StoredDrill, _read_stored_drill) for kind in SiteKind
+    kind: DrillCache(f"history-{kind}", StoredDrill, read_stored_drill) for kind in SiteKind
 }
 
 

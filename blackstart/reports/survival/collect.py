@@ -9,8 +9,7 @@ from contextlib import suppress
 from datetime import date
 from pathlib import Path
 
-from blackstart.errors import BlackstartError, JournalError
-from blackstart.loader.inventory import load
+from blackstart.errors import JournalError
 from blackstart.model.fault_table import faults, kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
@@ -33,7 +32,6 @@ from blackstart.reports.survival.model import (
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
 from blackstart.reports.survival.reach import Reach
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.runtime.shipped import resolve_shipped
 from blackstart.safety import journal
 from blackstart.safety.drill_cache import READ_ERRORS, DrillCache
 
@@ -60,14 +58,11 @@ def survival_of_site(inventory: Inventory, drills: Path, today: date) -> Surviva
     return _build(inventory.site, stored, site_path(VERIFIED), inventory, today)
 
 
-def survival_of_drills(site: str, drills: Path, today: date) -> Survival:
-    """Return the table of a site, with the consents of the inventory that its last drill used."""
-    stored, inventory = _stored_drills(drills, site), None
-    with suppress(BlackstartError, *READ_ERRORS):
-        file = journal.read(stored[-1][0] / journal.FILE_NAME).entries[0].data["inventory"]
-        inventory = load(Path(resolve_shipped(str(file))), own_faults=False)
-    if inventory is not None and inventory.site != site:
-        inventory = None
+def survival_of_drills(
+    site: str, drills: Path, today: date, inventory: Inventory | None = None
+) -> Survival:
+    """Return the table of a site whose record is beside ``drills``, even without its inventory."""
+    stored = _stored_drills(drills, site)
     return _build(site, stored, drills.absolute().parent / VERIFIED.name, inventory, today)
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from blackstart.hoststate.agent.mounts import is_below
 from blackstart.hoststate.comparison import display_name
 from blackstart.hoststate.model import Mount
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.fault_parameters import PROTOCOLS, UNITS
 from blackstart.model.fault_table import kind_of
 from blackstart.model.strength import Strength
@@ -25,8 +26,6 @@ _SHUTDOWNS = frozenset({"guest-stop", "guest-reboot"})
 _OF_SERVICES = frozenset({"service-restart", "service-stop", "service-kill", OOM_KILL})
 _OF_SERVER = frozenset({"nas-stop", "nas-block", "nas-stale"})
 _OF_CLIENT = "nas-cut-off"
-_PROTOCOLS = {"nfs": "nfs", "nfs4": "nfs", "cifs": "smb", "smb3": "smb"}
-"""The protocol of each type of network mount."""
 _FILE_SERVERS = {
     "nfs-server.service": "nfs",
     "nfs-kernel-server.service": "nfs",
@@ -209,7 +208,7 @@ class Reach:
                 yield name
 
     def _interrupts(self, machine: Machine, mount: Mount) -> bool:
-        protocol, source = _PROTOCOLS.get(mount.type), _SERVER.match(mount.source)
+        protocol, source = PROTOCOL_OF_TYPE.get(mount.type), _SERVER.match(mount.source)
         if protocol is None or source is None:
             return False
         if self.column == _OF_CLIENT:

@@ -1,0 +1,93 @@
+"""Prepare Allure's input: one result for each scenario and target, and its recovery time."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.allure_history import history_id
+from blackstart.reports.drill.allure_results import (
+    FAILED_ROWS,
+    STATUS,
+    drill_of,
+    results_in,
+    write_result,
+)
+from blackstart.reports.drill.contents import Contents, Drill
+from blackstart.reports.drill.directory import TIMELINE
+from blackstart.reports.drill.files import write_files
+from blackstart.reports.drill.latest import Latest
+from blackstart.reports.titles import drill_title
+from blackstart.ui.web import format_minute
+
+_RESULTS = "*-result.json"
+
+
+def stage_results(contents: Contents, results: Path, staged: Path) -> dict[str, Latest]:
+    """Fill a new directory with the latest results, and return them by Allure's history ID.
+
+    A drill keeps the result that pytest wrote, if that still exists. Other tests are copied.
+    """
+    staged.mkdir()
+    if results.is_dir():
+        shutil.copytree(results, staged, dirs_exist_ok=True)
+    drills = {drill.directory.name: drill for drill in contents.all_drills}
+    latest = {own.result.drill: own for site in contents.sites for own in site.latest}
+    for name in (latest.keys() & drills.keys()) - set(map(drill_of, contents.results)):
+        if drills[name].details is not None:
+            _generate_result(drills[name].directory, staged)
+    readable = {directory.name for directory in contents.stored}
+    by_id: dict[str, Latest] = {}
+    for file, result in zip(sorted(staged.glob(_RESULTS)), results_in(staged), strict=True):
+        name = drill_of(result) or ""
+        if name in latest:
+            _annotate(result, drills[name], latest[name])
+            if history_id(result) in by_id:  # the same test on another site is not a retry
+                result["parameters"].append({"name": "drill", "value": name})
+            by_id[history_id(result)] = latest[name]
+            file.write_text(json.dumps(result), "utf-8")
+        elif name in readable:
+            file.unlink()
+    return by_id
+
+
+def _generate_result(directory: Path, staged: Path) -> None:
+    if not (directory / f"{TIMELINE}.png").exists():
+        with suppress(OSError):  # a drill that cannot be written to is shown as it is
+            write_files(directory)
+    write_result(directory, staged)
+
+
+def _annotate(result: dict[str, Any], drill: Drill, latest: Latest) -> None:
+    """Add what is known only from the record, and the rows by which Allure finds a category."""
+    result["status"] = STATUS[drill.verdict]
+    parameters = result.setdefault("parameters", [])
+    if later := latest.later:
+        text = f"{format_minute(later.started)}: {later.qualified_reason}"
+        parameters.append({"name": "newest run", "value": text, "excluded": True})
+    if drill.verdict is not Verdict.PASS:
+        details = result.setdefault("statusDetails", {})
+        details.setdefault("message", drill.reason)
+        rows = drill.details.rows if drill.details else ()
+        if titles := [row.title for row in rows if row.verdict is Verdict.FAIL]:
+            details["message"] = f"{FAILED_ROWS}{', '.join(titles)}\n{details['message']}"
+
+
+def stage_recovery_times(latest: Mapping[str, Latest], staged: Path) -> dict[str, Any]:
+    """Write each scenario's recovery time as an Allure metric, and return their configuration."""
+    samples, metrics = [], {}
+    for key, (line, result) in latest.items():
+        if result.recovery_s is not None:
+            at = round(result.started.timestamp() * 1000)
+            samples.append(
+                {"id": key, "key": key, "value": result.recovery_s, "start": at, "stop": at}
+            )
+            title = drill_title(line.scenario, line.targets)
+            metrics[key] = {"title": title, "unit": "s", "better": "lower", "group": "recovery"}
+    (staged / "recovery-perf.json").write_text(json.dumps(samples), "utf-8")
+    return {"groups": {"recovery": {"title": "Recovery time"}}, "metrics": metrics}

@@ -1,0 +1,133 @@
+"""The overview's list of findings: what failed, why, and when it was repaired and retested."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from datetime import datetime
+from typing import NamedTuple
+from xml.etree.ElementTree import Element, SubElement
+
+from blackstart.model.finding import CAME_BACK
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.drill_pages import page_url
+from blackstart.reports.drill.sites import SiteReview
+from blackstart.reports.findings.deficiency import (
+    OWNER,
+    UNDECLARED,
+    VERIFY,
+    Deficiency,
+    FindingState,
+)
+from blackstart.reports.reasons import without_log_metadata
+from blackstart.reports.titles import drill_title
+from blackstart.runtime.invocation import blackstart_command
+from blackstart.ui.web import collapsed, format_minute
+
+MAX_UNFOLDED = 5
+STYLE = """
+.finding { background: var(--paper); border: 1px solid var(--line); border-radius: .75rem;
+  padding: .625rem 1rem; margin: .5rem 0 }
+.finding h3 { margin: 0 0 .25rem }
+.finding dl { display: grid; grid-template-columns: 4.75rem minmax(0, 1fr); gap: .125rem .5rem;
+  margin: 0; font-size: .9375rem }
+.finding dt { color: var(--faint) } .finding dd { margin: 0 }
+"""
+
+
+class _Event(NamedTuple):
+    label: str
+    text: str
+    drill: str = ""
+
+
+def add_findings(body: Element, site: SiteReview, now: datetime, *, with_site: bool) -> None:
+    """Add the failures of real drills and reboots, and whatever else blocks; open ones first."""
+    every = (*site.book.past, *site.book.findings) if site.book else ()
+    findings = [
+        finding
+        for finding in every
+        if not finding.is_of_twins
+        and (finding.source != VERIFY or finding.claim == CAME_BACK or finding.blocks)
+    ]
+    if not findings:
+        return
+    findings.sort(key=lambda own: (own.blocks, own.closed is None, own.since), reverse=True)
+    closed = sum(finding.closed is not None for finding in findings)
+    title = f"Failures and repairs on {site.name}" if with_site else "Failures and repairs"
+    SubElement(body, "h2").text = f"{title}: {len(findings) - closed} open, {closed} closed"
+    drills = {attempt.drill for line in site.lines for attempt in line.attempts}
+    for number, finding in enumerate(findings):
+        if number == MAX_UNFOLDED:
+            body = collapsed(body, f"{len(findings) - number} more")
+        _add_finding(body, finding, site, drills, now)
+
+
+def _add_finding(
+    body: Element, finding: Deficiency, site: SiteReview, drills: Collection[str], now: datetime
+) -> None:
+    events = [*_failure_events(finding), *_repair_events(finding)]
+    if finding.closed is None:
+        events += _next_steps(finding, site, now)
+    colour = Verdict.FAIL if finding.blocks else Verdict.UNPROVEN
+    card = SubElement(body, "section", {"class": "finding"})
+    heading = SubElement(card, "h3")
+    heading.text = " on ".join(dict.fromkeys((finding.subject, finding.target))) + ": "
+    state = SubElement(heading, "span", {"class": Verdict.PASS if finding.closed else colour})
+    state.text = finding.state.label
+    rows = SubElement(card, "dl")
+    for event in events:
+        SubElement(rows, "dt").text = event.label
+        cell = SubElement(rows, "dd")
+        if event.drill in drills:
+            cell = SubElement(cell, "a", href=page_url(event.drill))
+        cell.text = event.text
+
+
+def _failure_events(finding: Deficiency) -> Iterator[_Event]:
+    where = "found by verify"
+    if finding.source != VERIFY:
+        where = f'in the drill "{drill_title(finding.source, ())}"'
+    if len(finding.failed_in) > 1:
+        where += f", and in {len(finding.failed_in) - 1} more since"
+    yield _Event("Failed", f"{format_minute(finding.since)}, {where}", finding.found_by)
+    yield _Event("Why", without_log_metadata(finding.cause))
+
+
+def _repair_events(finding: Deficiency) -> Iterator[_Event]:
+    is_retested = finding.closed_by not in ("", OWNER, UNDECLARED)
+    if finding.repaired is not None:
+        when = format_minute(finding.repaired)
+        if finding.repaired_by == OWNER:
+            yield _Event("Repaired", f"by {when}, when the owner marked it as repaired")
+        else:
+            yield _Event("Repaired", f"by {when}, when it worked again and its cause was gone")
+    elif is_retested:
+        yield _Event("Repaired", "between the failure and the retest; the time was not recorded")
+    if finding.closed is not None:
+        when = format_minute(finding.closed)
+        if is_retested:
+            yield _Event("Retested", f"{when}: it passed", finding.closed_by)
+        else:
+            yield _Event("Closed", f"{when}, by {finding.closed_by}, without a retest")
+
+
+def _next_steps(finding: Deficiency, site: SiteReview, now: datetime) -> Iterator[_Event]:
+    if finding.state is FindingState.REPAIRED:
+        yield _Event("Retested", "not yet; the next drill of this fault and target does that")
+    elif finding.fix:
+        yield _Event("Fix", finding.fix)
+    if finding.state is FindingState.RUNNING and site.status is not None:
+        command = blackstart_command(
+            f"findings repaired {finding.id}",
+            inventory=site.status.inventory_file,
+            drills=site.status.drills,
+        )
+        yield _Event("Then", command)
+    facts = (
+        finding.id,
+        f"last read {format_minute(finding.checked or finding.seen)}",
+        finding.acceptance_reason(site.inventory, now.date()) if site.inventory else "",
+        f"owner {finding.owner}" if finding.owner else "",
+        f"due {finding.due}" if finding.due else "",
+    )
+    yield _Event("Finding", " · ".join(filter(None, facts)))

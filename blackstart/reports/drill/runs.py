@@ -1,0 +1,100 @@
+"""The overview's tables of drills: the latest result of each scenario, and lists of runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from xml.etree.ElementTree import Element
+
+from blackstart.model.quantities import format_duration
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.contents import Contents
+from blackstart.reports.drill.drill_pages import page_url
+from blackstart.reports.drill.latest import Latest, latest_results
+from blackstart.reports.drill.trend import describe_trend
+from blackstart.reports.history.record import Attempt, Line
+from blackstart.reports.history.table import FLAKY
+from blackstart.reports.reasons import shorten_reason
+from blackstart.reports.titles import drill_title
+from blackstart.ui.web import Link, collapsed, format_minute, table
+
+
+def add_latest_results(
+    body: Element, title: str, contents: Contents, results: Iterable[Latest]
+) -> None:
+    """Add a row for each scenario and target, linked to its card."""
+    verdicts = {drill.directory.name: drill.verdict for drill in contents.drills}
+    rows = (
+        (
+            verdicts.get(latest.result.drill, latest.result.verdict).value,
+            Link(drill_title(latest.line.scenario, latest.line.targets), f"#{latest.result.drill}"),
+            format_minute(latest.result.started),
+            _format_recovery(latest.result),
+            _count_runs(latest),
+            describe_trend(latest.line),
+        )
+        for latest in results
+    )
+    table(body, title, ("", "scenario", "started", "recovery", "all runs", "trend"), rows)
+
+
+def add_runs(parent: Element, line: Line) -> None:
+    """Add a folded table of all runs of a scenario, the newest first."""
+    rows = (
+        (
+            _result_word(attempt),
+            Link(format_minute(attempt.started), page_url(attempt.drill)),
+            _format_recovery(attempt),
+            shorten_reason(attempt.qualified_reason),
+        )
+        for attempt in reversed(line.attempts)
+    )
+    folded = collapsed(parent, f"All {len(line.attempts)} runs, with their reasons and timelines")
+    table(folded, "", ("", "started", "recovery", "reason"), rows)
+
+
+def add_twin_results(body: Element, lines: Sequence[Line]) -> None:
+    """Add the latest results on twins, whose pages are in a report of their own."""
+    rows = (
+        (
+            _result_word(result),
+            drill_title(line.scenario, line.targets),
+            format_minute(result.started),
+            shorten_reason(result.qualified_reason),
+        )
+        for line, result in latest_results(lines)
+    )
+    table(body, "On twins, not on the real site", ("", "scenario", "started", "reason"), rows)
+
+
+def add_other_drills(body: Element, contents: Contents) -> None:
+    """Add the drills that are in no scenario's table, such as plans and those of other sites."""
+    lines = (line for site in contents.sites for line in site.lines)
+    listed = {attempt.drill for line in lines for attempt in line.attempts}
+    rows = [
+        (Link(name, page_url(name)), drill.verdict.value, shorten_reason(drill.reason))
+        for drill in reversed(contents.earlier)
+        if (name := drill.directory.name) not in listed
+    ]
+    if rows:
+        table(collapsed(body, f"Other stored drills ({len(rows)})"), "", (), rows)
+
+
+def _result_word(attempt: Attempt) -> str:
+    return "refused" if attempt.refused else attempt.verdict.value
+
+
+def _format_recovery(attempt: Attempt) -> str:
+    if attempt.recovery_s is None:
+        return "no time"
+    budget = format_duration(attempt.applied_budget_s)
+    return f"{format_duration(attempt.recovery_s)}, budget {budget}"
+
+
+def _count_runs(latest: Latest) -> str:
+    words = [_result_word(attempt) for attempt in latest.line.attempts]
+    labels = {"pass": "passed", "fail": "failed", "unproven": "unproven", "refused": "refused"}
+    text = ", ".join(f"{words.count(word)} {labels[word]}" for word in labels if word in words)
+    if latest.later is not None:
+        is_weaker = latest.later.verdict is Verdict.PASS
+        text += f"; the newest was {'a weaker drill' if is_weaker else _result_word(latest.later)}"
+    return f"{text}; {FLAKY}" if latest.line.flaky else text

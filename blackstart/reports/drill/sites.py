@@ -1,0 +1,75 @@
+"""Read what a report needs of a site's record: its status, findings and scenarios."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from blackstart.errors import BlackstartError
+from blackstart.loader.inventory import load
+from blackstart.model.inventory import Inventory
+from blackstart.reports.drill.latest import Latest, latest_results
+from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.reports.history.record import Line, StoredDrill, drills_of_site, group_by_scenario
+from blackstart.reports.history.status import Status
+from blackstart.runtime.directories import RACK_INVENTORY
+from blackstart.runtime.shipped import resolve_shipped
+from blackstart.safety import journal
+from blackstart.safety.drill_cache import READ_ERRORS
+
+StatusReader = Callable[[Inventory, str, Path], Status]
+"""Reads a site's status, given its inventory, that inventory's file and the directory of drills."""
+
+
+@dataclass(frozen=True)
+class SiteReview:
+    """A site in a report. Only real drills have a ``book``; a ``status`` needs the inventory."""
+
+    name: str
+    lines: Sequence[Line]
+    book: Book | None = None
+    inventory: Inventory | None = None
+    status: Status | None = None
+
+    @cached_property
+    def latest(self) -> list[Latest]:
+        """The latest result of each scenario and target, failures first."""
+        return latest_results(self.lines)
+
+
+def review_drills(site: str, stored: Iterable[StoredDrill]) -> SiteReview:
+    """Return a site as only these drills show it."""
+    return SiteReview(site, tuple(group_by_scenario(drills_of_site(stored, site))))
+
+
+def review_real_site(
+    site: str, stored: Mapping[Path, StoredDrill], read_status: StatusReader | None
+) -> SiteReview:
+    """Return a site with its record, as far as that can be read."""
+    newest = [directory for directory, drill in stored.items() if drill.site == site][-1]
+    inventory, file = _find_inventory(site, newest)
+    if inventory is not None and read_status is not None:
+        status = read_status(inventory, file, newest.parent)
+        return SiteReview(site, status.history.lines, status.book, inventory, status)
+    book = Book(site=site)
+    with suppress(BlackstartError, OSError):
+        book = load_current_findings(newest.parent, site)
+    return SiteReview(site, review_drills(site, stored.values()).lines, book, inventory)
+
+
+def _find_inventory(site: str, drill: Path) -> tuple[Inventory | None, str]:
+    """Load the inventory that a drill used, which may have moved together with ``reports/``."""
+    try:
+        begin = journal.read(drill / journal.FILE_NAME).entries[0].data
+    except READ_ERRORS:
+        return None, ""
+    recorded = Path(resolve_shipped(str(begin.get("inventory", RACK_INVENTORY))))
+    home = drill.absolute().parent.parent.parent
+    for file in (recorded, home / recorded.name, home / "inventory" / recorded.name):
+        with suppress(BlackstartError, *READ_ERRORS):
+            if file.is_file() and (inventory := load(file, own_faults=False)).site == site:
+                return inventory, str(file)
+    return None, ""
