@@ -219,6 +219,25 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
         yield from profiled(site, "the two processes of `verify`")
 
 
+def stored_drills(result: dict[str, Any]) -> Iterator[str]:
+    """Describe how the number of stored drills affects whole commands."""
+    yield "The commands run against one real host, and publish a status page and metrics. `drill`"
+    yield "includes the report with Allure. The stored drills are copies of a real one, and all are"
+    yield f"kept (medians of {result['rounds']} runs).\n"
+    yield "| | {} drills | {} drills | ratio |".format(*result["counts"])
+    yield "|---" * 4 + "|"
+    ratios = []
+    for command, (few, many) in result["commands"].items():
+        for key, title in (("elapsed_s", "elapsed"), ("processor_s", "CPU time")):
+            ratios.append(ratio := many[key] / few[key])
+            yield f"| `{command}`, {title} | {few[key]:.1f} s | {many[key]:.1f} s | {ratio:.2f} |"
+    few, many = result["commands"]["drill"]
+    yield "\nWithout the cache and the pages, as after an upgrade of blackstart, the first drill"
+    yield f"takes {few['first_s']:.0f} s and {many['first_s']:.0f} s."
+    limit = result["goal"]
+    yield goal(f"at most {limit} times as long", max(ratios) <= limit, f"{max(ratios):.2f} times")
+
+
 def forecast(result: dict[str, Any]) -> Iterator[str]:
     """Describe how often recovery times fall within their forecast."""
     yield "Each cell shows how many recovery times fell within the predicted interval, and the"
@@ -493,6 +512,7 @@ COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "overhead": ("Overhead of a drill", overhead),
     "verify": ("Verification of a site", verify),
+    "stored_drills": ("Years of stored drills", stored_drills),
     "twin": ("Booting a twin", twin_summary),
     "races": ("Finding boot races", races),
 }

@@ -25,6 +25,7 @@ INTEGRATION = (
     "tests/simulation/test_kill_sweep.py",
     # A browser, and Allure on Node.js
     "tests/unit/reports/test_browser.py",
+    "tests/unit/reports/test_review.py::test_allure_counts_latest_results_and_has_earlier_runs_as_history",
     "tests/unit/reports/test_report.py::test_report_is_rendered_from_drill_journals_without_allure_results",
     "tests/unit/reports/test_report.py::test_rendering_the_report_again_counts_each_drill_once",
     "tests/unit/reports/test_report.py::test_report_combines_live_results_with_a_crashed_drill_of_the_same_run",

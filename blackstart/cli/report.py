@@ -68,7 +68,7 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
             single_file=not folder,
             say=click.echo,
             after_drill=after_drill,
-            read_status=_read_status,
+            read_status=read_report_status,
         )
     if open_hint and folder:
         served = "python3 -m http.server --bind 127.0.0.1 8000 --directory "
@@ -78,7 +78,7 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
         click.echo(f"to view the report, open {index.as_uri()} in a browser")
 
 
-def _read_status(inventory: Inventory, file: str, drills: Path) -> Status:
+def read_report_status(inventory: Inventory, file: str, drills: Path) -> Status:
     """Read the status that the site's status page shows."""
     if drills.match(str(DRILLS)):
         directories = SiteDirectories(results=drills.parents[1])

@@ -86,6 +86,8 @@ def test_journal_html_report_and_junit_xml_mark_a_simulated_drill_as_simulated(
     assert all("simulated" in page.read_text() for page in pages)
     cases = ElementTree.parse(failing.home / "it.xml").iter("testcase")
     assert [it.find(".//property[@name='simulated']") is not None for it in cases] == [True, True]
+    properties = {own.get("name"): own.get("value") for own in cases[0].iter("property")}
+    assert 0 < float(properties["recovery_s"]) < float(properties["budget_s"])
 
 
 def test_custom_scenarios_run_in_simulation_and_are_unproven_on_an_unsupported_command(

@@ -1,7 +1,7 @@
 """Reads Allure results, and writes those that no running test produces.
 
 These are the report's metadata (environment, categories, executor), and results generated from the
-directories of drills whose own result is gone or was never written. Allure's own models and writer are used.
+directories of drills whose own result is gone or was never written.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ STATUS = {
     Verdict.UNPROVEN: Status.BROKEN,
 }
 FAILED_ROWS = "Failed: "
-"""Begins the message of a failed drill in the report, before the rows of its verdict that failed."""
+"""Begins the message of a failed drill in the report, before its failed rows."""
 CATEGORIES = [
     *(
         {

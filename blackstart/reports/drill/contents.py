@@ -205,7 +205,7 @@ def _current_drills(site: SiteReview) -> Iterator[Attempt]:
 def _load_drill(
     directory: Path, result: Mapping[str, Any] | None, attempt: Attempt | None
 ) -> Drill:
-    """Read a drill. ``attempt`` is its entry in the record, which later evidence may have amended."""
+    """Read a drill. ``attempt`` is its entry in the record, which later evidence may amend."""
     test = None if result is None else _parse_test_result(result)
     try:
         recorded = read_directory(directory)

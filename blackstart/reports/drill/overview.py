@@ -135,7 +135,13 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     return serialise_page(root)
 
 
-def _headlines(contents: Contents) -> Iterator[Headline]:
+def headlines(contents: Contents) -> list[Headline]:
+    """Return what the top of the overview states; the first and worst is its headline."""
+    ordered = sorted(_each_headline(contents), key=lambda own: WORST_FIRST.index(own.verdict))
+    return ordered or [Headline(Verdict.UNPROVEN, "UNPROVEN", "No drill has run")]
+
+
+def _each_headline(contents: Contents) -> Iterator[Headline]:
     """Yield each site's status, and count the results that are in no site's record."""
     uncounted = {drill.directory.name: drill.verdict for drill in contents.drills}
     for site in contents.sites:
@@ -152,13 +158,13 @@ def _headlines(contents: Contents) -> Iterator[Headline]:
 
 def _add_headline(body: Element, contents: Contents) -> None:
     """Add the worst headline with its reason, then the others, and the latest run."""
-    ordered = sorted(_headlines(contents), key=lambda own: WORST_FIRST.index(own.verdict))
-    first, *others = ordered or [Headline(Verdict.UNPROVEN, "UNPROVEN", "No drill has run")]
+    first, *others = headlines(contents)
     left = sum(drill.has_open_fault for drill in contents.drills)
     text = f"{first.text}; FAULTS NOT REVERTED: {left}" if left else first.text
     marks = () if contents.kind is SiteKind.REAL else (contents.kind.value,)
     headline(body, "h1", first.verdict, text, marks)
-    body[-1][0].text = first.word
+    if first.word in ("GO", "NO-GO"):  # the text repeats any other word, such as OVERDUE
+        body[-1][0].text = first.word
     if first.detail:
         paragraph(body, shorten_reason(first.detail))
     for other in others:
@@ -222,7 +228,7 @@ def _fill_drill_card(card: Element, drill: Drill, allure: Allure, *, brief: bool
     headline(head, "h2", drill.verdict, title, details.marks)
     done = f"{summary.scenario} on {summary.site}"
     about = f"{done}, {format_minute(datetime.fromisoformat(summary.started))}"
-    reason = shorten_reason(drill.reason)
+    reason = without_log_metadata(drill.reason)
     if drill.verdict is Verdict.PASS:
         paragraph(head, f"{about}: {reason}", "faint")
     else:
@@ -247,12 +253,17 @@ def _fill_drill_card(card: Element, drill: Drill, allure: Allure, *, brief: bool
         if details.memory is not None and summary.memory is not None:
             paragraph(right, f"Memory of {summary.memory.describe()}", "faint")
             right.append(memory_curve.draw(details.memory))
+    _add_differences_and_next_steps(card, details, drill.reason)
+
+
+def _add_differences_and_next_steps(card: Element, details: Details, reason: str) -> None:
+    summary = details.summary
     if rows := [row for host in summary.hosts for row in host.table]:
         table(collapsed(card, f"Differences after the drill ({len(rows)})"), "", COLUMNS, rows)
     unmeasured = [it.distrusted for it in summary.probes if it.distrusted is not None]
     if unmeasured:
         paragraph(card, f"Not measured: {join_first(unmeasured, MOST, '; ')}", "faint")
-    to_do = [without_log_metadata(item) for item in details.gist.to_do if item not in drill.reason]
+    to_do = [without_log_metadata(item) for item in details.gist.to_do if item not in reason]
     if to_do:
         bullet_list(card, to_do)
 

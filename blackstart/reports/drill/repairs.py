@@ -86,7 +86,7 @@ def _add_finding(
 def _failure_events(finding: Deficiency) -> Iterator[_Event]:
     where = "found by verify"
     if finding.source != VERIFY:
-        where = f'in the drill "{drill_title(finding.source, ())}"'
+        where = f'at the end of the drill "{drill_title(finding.source, ())}"'
     if len(finding.failed_in) > 1:
         where += f", and in {len(finding.failed_in) - 1} more since"
     yield _Event("Failed", f"{format_minute(finding.since)}, {where}", finding.found_by)

@@ -13,7 +13,7 @@ from blackstart.reports.drill.latest import Latest, latest_results
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.history.record import Attempt, Line
 from blackstart.reports.history.table import FLAKY
-from blackstart.reports.reasons import shorten_reason
+from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import Link, collapsed, format_minute, table
 
@@ -44,7 +44,7 @@ def add_runs(parent: Element, line: Line) -> None:
             _result_word(attempt),
             Link(format_minute(attempt.started), page_url(attempt.drill)),
             _format_recovery(attempt),
-            shorten_reason(attempt.qualified_reason),
+            without_log_metadata(attempt.qualified_reason),
         )
         for attempt in reversed(line.attempts)
     )
@@ -85,7 +85,7 @@ def _result_word(attempt: Attempt) -> str:
 
 def _format_recovery(attempt: Attempt) -> str:
     if attempt.recovery_s is None:
-        return "no time"
+        return "not measured"
     budget = format_duration(attempt.applied_budget_s)
     return f"{format_duration(attempt.recovery_s)}, budget {budget}"
 

@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from blackstart.hoststate.assessment import assess
+from blackstart.hoststate.behaviour.model import Behaviour, Service
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.guests.model import Activity, Guest, Hypervisor
-from blackstart.hoststate.model import Container, Unit, Units
+from blackstart.hoststate.model import Container, EngineContainer, Unit, Units
 from blackstart.hoststate.outages import Reading, time_boot, time_fault
 from tests.unit.hoststate.states import page, state
 
@@ -175,3 +176,18 @@ def test_guest_counts_as_recovered_when_it_has_booted_and_its_services_work(
     timeline = [Reading(at, at + READ_S, assess("box", before, it)) for at, it in reads.items()]
     last = time_fault(timeline, 0, 90, is_target=True).services[0]
     assert (last.service, last.lower_s, last.upper_s) == expected
+
+
+def test_podman_container_is_timed_by_the_start_of_its_process():
+    def with_wiki(base, now_s, started_s):
+        services = {"container wiki": Service(start=1000 + started_s)}
+        return state(
+            units=base.units.value,
+            engines={"wiki": EngineContainer(engine="podman", name="wiki", image="wiki")},
+            behaviour=Behaviour(services=services, now=1002 + now_s, taken_at=7002 + now_s),
+        ).model_copy(update={"taken_at": 7000 + now_s})
+
+    result = assess("box", with_wiki(BEFORE, 0, -400), with_wiki(host(40), 40, 25))
+    reading = Reading(FAULT_AT + 40, FAULT_AT + 43, result)
+    last = time_fault([reading], FAULT_AT, 90, is_target=True).services[0]
+    assert (last.service, last.upper_s) == ("container wiki", 25)

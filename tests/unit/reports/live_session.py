@@ -11,6 +11,7 @@ from tests import preloaded
 
 ROOT = Path(__file__).parents[3]
 SCENARIOS = '''
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -34,6 +35,7 @@ ENDS = {
 def test_node_reboot(node):
     """Every guest of a rebooted hypervisor is back."""
     story, error = ENDS[node]
+    story = replace(story, node=node)
     directory = told.make(Path("reports/drills"), story, list(ENDS).index(node))
     observer, files = AllureObserver(), EvidenceFiles()
     observer.phase_begin("guard", "reboot pve1?")

@@ -70,10 +70,11 @@ def test_allure_result_has_the_labels_and_parameters_of_the_drill(
     assert labels["epic"] == "blackstart"
     assert labels["feature"] == "reboot"
     assert labels["story"] == "test_node_reboot"
-    assert labels["drill"] == "20260101-000000-test_node_reboot-pve1"
+    assert labels["drill"] == "20260101-000000-test_node_reboot-passed"
     parameters = {item["name"]: item for item in result["parameters"]}
     assert parameters["node"]["value"] == "'passed'"
     assert parameters["fault"]["excluded"] is True
+    assert parameters["recovery time"]["excluded"] is True
 
 
 def test_allure_result_has_the_files_of_the_drill_as_attachments(

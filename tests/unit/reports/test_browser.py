@@ -64,7 +64,7 @@ def test_html_report_shows_verdict_recovery_time_and_timeline_without_scrolling(
     render(tmp_path / "results")
     browser.open(f"{address}/html/index.html", size)
     browser.shows("PASS 1 drill: 1 passed")
-    assert "Recovered in 83s, budget 8m00s" in browser.text()
+    assert "Recovered in 83s, budget 4m00s" in browser.text()
     for part in ("h1", "article h2", "article .took", "article table.track"):
         assert browser.on_first_screen(part), part
     assert browser.driver.execute_script("return document.documentElement.scrollWidth") <= size[0]

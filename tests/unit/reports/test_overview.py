@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.reports.drill import contents as reading
 from blackstart.reports.drill.allure_results import environment, environments
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
@@ -74,6 +73,7 @@ def test_overview_lists_unreverted_faults_first_and_then_failures(tmp_path: Path
     text = shown(tmp_path)
     assert headings(text) == [
         "FAIL 4 drills: 1 failed, 2 unproven, 1 passed; FAULTS NOT REVERTED: 1",
+        "Failures and repairs: 2 open, 0 closed",
         "UNPROVEN Reboot of pve4",
         "FAIL Reboot of pve1",
         "UNPROVEN Reboot of pve3",
@@ -196,17 +196,14 @@ def test_overview_keeps_repeated_drills_of_the_same_run(tmp_path: Path) -> None:
     assert headings(shown(tmp_path))[0] == "FAIL 2 drills: 1 failed, 1 passed"
 
 
-def test_overview_lists_every_drill_of_a_large_run(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(reading, "MOST_DRILLS", 2)
+def test_overview_lists_every_drill_of_a_large_run(tmp_path: Path) -> None:
     for number in range(4):
         drill = make(tmp_path / "drills", told.REFUSED, number)
         result(tmp_path, str(number), "broken", drill=drill.name)
     assert headings(shown(tmp_path))[0] == "UNPROVEN 4 drills: 4 unproven"
     for file in (tmp_path / "results").iterdir():
         file.unlink()
-    assert "2 older drills are not shown" in shown(tmp_path)
+    assert len(set(re.findall('href="drills/.*?"', shown(tmp_path)))) == 4
 
 
 def test_overview_labels_a_simulated_drill_next_to_the_verdict(

@@ -88,7 +88,7 @@ def test_status_page_shows_hosts_history_and_findings_worst_first() -> None:
         "pve1 Came back in a drill Reboot of pve1 Checks not run Twin not run Drill pass"
     ), "the refused drill touched nothing"
     first, second = texts(page, "run")
-    assert first.startswith("FAIL Reboot of pve2 TIME; never passed 83s of the 8m00s obj")
+    assert first.startswith("FAIL Reboot of pve2 TIME; never passed 83s of the 4m00s obj")
     assert second.startswith("UNPROVEN Reboot of pve1 ")
     assert "last passed TIME No recovery time; objective 8m00s refused" in second
     assert 'aria-label="Results, oldest first: pass, unproven"' in page

@@ -6,8 +6,17 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from blackstart.forecast.model import Basis, Interval, Outcome, Score, Scored
-from blackstart.forecast.report import measured_score
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import (
+    Basis,
+    Forecast,
+    Interval,
+    Outcome,
+    Return,
+    Score,
+    Scored,
+)
+from blackstart.forecast.report import measured_score, notes
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Container, Mount
 from blackstart.invariants.came_back import HostRecord, judge_host
@@ -192,7 +201,7 @@ def test_all_times_of_a_held_fault_count_from_its_end(tmp_path):
     output = "\n".join(
         brief_result_lines(judged(held, failure("services-answer", "x")), held.directory)
     )
-    assert "everything was back 63s after the fault ended (budget 8m00s)" in output
+    assert "everything was back 63s after the fault ended (budget 4m00s)" in output
     assert "last: k3s1 after 51s" in output
     assert "duration  reboot pve1 lasted 20s" in output
 
@@ -229,6 +238,17 @@ def test_gap_is_listed_once_for_a_run_even_if_its_port_changes(recorded):
 
 @pytest.mark.parametrize(("basis", "is_shown"), [(Basis.ESTIMATE, False), (Basis.BOOTS, True)])
 def test_forecast_is_scored_only_if_it_rests_on_measurements(basis, is_shown):
-    expected = Interval(lower_s=9, likely_s=90, upper_s=339)
+    expected = Interval(lower_s=70, likely_s=90, upper_s=339)
     hit = Scored(subject="node/a", outcome=Outcome.WITHIN, basis=basis, expected=expected)
     assert (measured_score(Score(returns=(hit,))) is not None) is is_shown
+
+
+@pytest.mark.parametrize(("upper_s", "is_shown"), [(222, False), (40, True)])
+def test_forecast_that_is_too_wide_to_plan_with_is_neither_printed_nor_scored(upper_s, is_shown):
+    back = Interval(lower_s=4.7, likely_s=30, upper_s=upper_s)
+    item = Return(subject="node/a", basis=Basis.BOOTS, back=back, source="2 boots")
+    forecast = Forecast.model_construct(returns=(item,), counted_from="start")
+    assert ("4.7s" in " ".join(notes(Expectation(forecast=forecast)))) is is_shown
+    hit = Scored(subject="node/a", outcome=Outcome.WITHIN, basis=Basis.BOOTS, expected=back)
+    assert (measured_score(Score(returns=(hit,))) is not None) is is_shown
+    assert not back.is_too_wide, "the JSON keeps it"

@@ -22,7 +22,6 @@ from blackstart.reports.drill.allure_program import (
     ensure_allure_installed,
     find_node,
 )
-from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.drill_directory import Story, make
 
@@ -41,9 +40,8 @@ def test_report_is_rendered_from_drill_journals_without_allure_results(tmp_path:
     assert index == tmp_path / "html" / "index.html"
     stats = json.loads((index.parent / "summary.json").read_text())
     assert stats["name"] == "blackstart"
-    assert stats["status"] == "broken", "the newest drill of the scenario is the crashed one"
-    summaries = sorted((tmp_path / "drills").glob(f"*/{SUMMARY}"))
-    assert len(summaries) == 3
+    assert stats["status"] == "failed", "the crash does not disprove the failure before it"
+    assert len([*(tmp_path / "html/drills").glob("*.html")]) == 3
     assert not (tmp_path / "results").exists(), "what was made up leaves nothing behind"
 
 
@@ -71,7 +69,8 @@ def test_report_combines_live_results_with_a_crashed_drill_of_the_same_run(
     index = render(results, single_file=False)
     shown = json.loads((index.parent / "test-results.json").read_text())["byId"]
     assert sorted(item["name"] for item in shown.values()) == [
-        f"test_node_reboot[{node}]" for node in ("died", "failed", "idle", "passed", "refused")
+        f"test_node_reboot[{node}]"
+        for node in ("died", "failed", "idle", "of an older run", "passed", "refused")
     ]
     assert (index.parent / "data").is_dir()
 

@@ -202,6 +202,26 @@ def test_result_from_before_a_change_is_old(site: StoredSite) -> None:
     assert not results_of(table, "nas-stop")["ledger"][0].changed
 
 
+@pytest.mark.parametrize(
+    ("file", "owner"),
+    [
+        ("prometheus/alertmanager.yml", "prometheus-alertmanager"),
+        ("default/prometheus-alertmanager", "prometheus-alertmanager"),
+        ("prometheus/blackbox.yml", "prometheus-blackbox-exporter"),
+        ("prometheus/rules.yml", "prometheus"),
+    ],
+)
+def test_edit_in_a_shared_directory_concerns_only_its_program(site, file, owner):
+    units = site.states["app"]["units"]["value"]["units"]
+    for suffix in ("", "-alertmanager", "-blackbox-exporter"):
+        units[f"prometheus{suffix}.service"] = units["shop.service"].copy()
+    site.drill("test_node_is_busy[app]", "cpu-load", "app")
+    site.states["app"]["edited"]["value"] = [f"/etc/{file}"]
+    site.nas_outage(20)
+    results = results_of(table_of(site), "cpu-load")
+    assert [name for name, (result,) in results.items() if result.changed] == [owner]
+
+
 def test_second_edit_of_a_file_makes_a_result_old(site: StoredSite) -> None:
     def record(days: float) -> None:
         times = {"/etc/shop.conf": drill_directory.WALL + days * DAY_S, "/etc/music/a": 1.0}

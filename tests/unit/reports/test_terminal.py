@@ -35,7 +35,7 @@ def test_terminal_summary_of_a_passed_drill_has_the_verdict_and_then_the_questio
     found = shown(make(tmp_path, Story(held_s=0.0)))
     assert found[:2] == [
         "PASS      test_node_reboot[pve1]: everything was back 83s after the fault began "
-        "(budget 8m00s)",
+        "(budget 4m00s)",
         "          guests boot            3 of 3  last: k3s1 after 71s",
     ]
     assert line(found, "effect") == "effect    confirmed: boot id 3f2a0c1e became 91ad77b0"

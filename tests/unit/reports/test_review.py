@@ -1,0 +1,209 @@
+"""The report reviews a whole site: its status, failures, repairs and recovery times."""
+
+import html
+import json
+import re
+import shutil
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from blackstart.cli.report import read_report_status
+from blackstart.model.verdict import Verdict
+from blackstart.monitoring.publish import render_page
+from blackstart.reports.drill import allure_program, drill_pages
+from blackstart.reports.drill.allure import render
+from blackstart.reports.drill.allure_results import write_result
+from blackstart.reports.drill.contents import load_report_contents
+from blackstart.reports.drill.trend import describe_trend
+from blackstart.reports.findings import book
+from blackstart.reports.history.record import Attempt, Line, history
+from blackstart.reports.reasons import shorten_reason
+from blackstart.safety import drill_cache
+from blackstart.safety.open_faults import find_open_faults
+from tests.unit.reports import drill_directory as stories
+from tests.unit.reports.drill_directory import Story, make
+from tests.unit.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing
+
+pytestmark = pytest.mark.usefixtures("without_pictures")
+DRILLS, RESULTS, HTML = (Path("reports", name) for name in ("drills", "results", "html"))
+
+
+@pytest.fixture(autouse=True)
+def site(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("site.yaml").write_text(TEXT)
+    return StoredSite(DRILLS)
+
+
+def load_cpu(site, host, **options):
+    begin = {"inventory": "/moved/since/site.yaml", "budget_s": 480.0}
+    return site.drill(f"test_node_is_busy[{host}]", "cpu-load", host, begin=begin, **options)
+
+
+def overview():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(allure_program, "_node_candidates", lambda: iter(()))
+        return render(RESULTS, read_status=read_report_status).read_text()
+
+
+def text_of(page):
+    return html.unescape(" ".join(re.sub("<.*?>", " ", page).split()))
+
+
+def headline_of(page):
+    return text_of(re.search("<h1>.*?</h1>", page)[0])
+
+
+def test_pass_of_another_scenario_does_not_hide_a_failure(site):
+    failed = load_cpu(site, "app", change=failing("ledger"))
+    passed = load_cpu(site, "nas")
+    write_result(DRILLS / passed, RESULTS)
+    page = overview()
+    assert headline_of(page) == "FAIL CPU load on app failed"
+    assert headline_of(page) == headline_of(render_page([INVENTORY], DRILLS))
+    assert "Latest run, 2026-01-03 00:00 UTC: PASS CPU load on nas" in text_of(page)
+    assert re.findall('<article [^>]*id="(.*?)"', page) == [failed, passed]
+
+
+def test_headline_claims_no_more_than_the_status_page(site):
+    load_cpu(site, "app")
+    assert headline_of(overview()) == "UNPROVEN No host has been verified or rebooted yet"
+    Path("site.yaml").unlink()
+    assert "The inventory of home cannot be loaded, so only its drills count" in overview()
+
+
+def test_passed_drills_on_the_rack_are_a_pass_whatever_another_site_has_failed(site):
+    other = load_cpu(site, "app", change=failing("ledger"))
+    write_result(make(DRILLS, stories.PASSED), RESULTS)
+    page = overview()
+    assert headline_of(page) == "PASS 1 drill: 1 passed"
+    assert f'href="drills/{other}.html"' in page
+
+
+def test_closed_finding_keeps_its_cause_repair_and_retest(site):
+    failed = load_cpu(site, "app", change=failing("ledger"))
+    current = book.load_current_findings(DRILLS, "home")
+    ids, noon = [current.findings[0].id], datetime(2026, 1, 2, 12, tzinfo=UTC)
+    repaired = book.repaired_by_owner(current, ids, noon)
+    book.update_under_lock(book.findings_file(DRILLS, "home"), lambda _: repaired)
+    assert "ledger.service on app: repaired, awaits its retest" in text_of(overview())
+    load_cpu(site, "app")
+    load_cpu(site, "app", change=failing("ledger"))
+    reopened, closed = map(text_of, re.findall('<section class="finding">.*?</dl>', overview()))
+    assert reopened.startswith("ledger.service on app: failing Failed 2026-01-04")
+    assert closed.startswith("ledger.service on app: closed Failed 2026-01-02 00:01 UTC")
+    assert "Why ledger.service has failed" in closed
+    assert "Repaired by 2026-01-02 12:00 UTC, when the owner marked it" in closed
+    assert closed.endswith("Retested 2026-01-03 00:01 UTC: it passed")
+    assert "ledger.service has failed" in (HTML / f"drills/{failed}.html").read_text()
+
+
+@pytest.mark.parametrize(
+    ("runs", "expected"),
+    [
+        (("PASSED", "REFUSED"), 0),
+        (("FAILED", "REFUSED", "DID_NOT_BITE"), 0),
+        (("PASSED", "DID_NOT_BITE", "REFUSED"), 1),
+        (("FAILED", "PASSED"), 1),
+        (("REFUSED", "REFUSED"), 1),
+    ],
+)
+def test_latest_result_of_a_scenario(runs, expected):
+    names = [make(DRILLS, getattr(stories, run), number).name for number, run in enumerate(runs)]
+    (review,) = load_report_contents(RESULTS, DRILLS).sites
+    assert [latest.result.drill for latest in review.latest] == [names[expected]]
+
+
+def test_chart_has_each_recovery_time_against_the_budget_that_applied(site):
+    budget_s = INVENTORY.nodes["app"].boot_budget
+    for share in (0.1, 0.5):
+        load_cpu(site, "app", back_s={"shop": share * budget_s})
+    page = overview()
+    assert re.findall('<b style="height:(.*?)"', page) == ["10.0%", "50.0%"]
+    assert "The budget is the boot_budget of app" in page
+    assert "8m00s" not in page
+
+
+@pytest.mark.parametrize(
+    ("times", "expected"),
+    [
+        ([20], "No trend yet"),
+        ([20, 22], "Not slower so far: 20s at first, 22s now"),
+        ([20, 40], "Possibly slower"),
+        ([20, 21, 19, 22, 60, 20], "Steady"),
+        (range(20, 40), "Getting slower: 21s at first, 38s now"),
+        (range(40, 20, -1), "Getting faster"),
+    ],
+)
+def test_trend_of_recovery_times(times, expected):
+    common = {"drill": "d", "started": datetime.now(UTC), "reason": "", "back_s": {}}
+    runs = [Attempt(verdict=Verdict.PASS, recovery_s=own, budget_s=90, **common) for own in times]
+    line = Line(scenario="test", fault="reboot", targets=(), attempts=runs)
+    assert describe_trend(line).startswith(expected)
+
+
+def test_only_pages_of_new_or_changed_drills_are_written(site):
+    kept, damaged = (DRILLS / load_cpu(site, "app") for _ in range(2))
+    overview()
+    (HTML / drill_pages.page_url(kept.name)).write_text("unchanged")
+    (damaged / "journal.jsonl").write_text("{\n")
+    overview()
+    assert (HTML / drill_pages.page_url(kept.name)).read_text() == "unchanged"
+    assert "cannot be read" in (HTML / drill_pages.page_url(damaged.name)).read_text()
+
+
+def test_cache_changes_no_result_and_hides_no_damage(site, monkeypatch):
+    first = site.nas_outage(300, change=failing("ledger"))
+    site.nas_outage(20, back_s={"nfs-server": 4})
+
+    def read():
+        return history(INVENTORY, DRILLS, TODAY), load_report_contents(RESULTS, DRILLS).survival
+
+    expected = read()
+    monkeypatch.setattr(drill_cache, "MIN_DRILLS", 1)
+    assert [read(), read()] == [expected, expected]
+    assert not find_open_faults(DRILLS, "home").unread
+    (DRILLS / first / "journal.jsonl").write_text("{\n")
+    assert find_open_faults(DRILLS, "home").unread
+
+
+def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
+    reason = (
+        "came-back [mon]: prometheus-alertmanager.service has failed: prometheus-alertmanager: "
+        "ts=2026-01-01T16:33:20.118Z caller=coordinator.go:118 level=error component=configuration "
+        'msg="Loading configuration file failed" file=/etc/prometheus/alertmanager.yml '
+        'err="undefined receiver" (edited since the previous boot: '
+        "/etc/prometheus/alertmanager.yml); as a result, port 9093/tcp no longer listens"
+    )
+    for short in (shorten_reason(reason), shorten_reason(reason, 180)):
+        assert short.startswith("came-back [mon]: prometheus-alertmanager.service has")
+        assert 'err="undefined receiver"' in short
+        assert not re.search("ts=|caller=|level=", short)
+    assert shorten_reason("with level=5 source=nas: lost") == "with level=5 source=nas: lost"
+
+
+@pytest.mark.usefixtures("allure")
+def test_allure_counts_latest_results_and_has_earlier_runs_as_history():
+    runs = (stories.PASSED, stories.FAILED, stories.FAILED, Story(node="pve2"), stories.REFUSED)
+    drills = [make(DRILLS, story, number) for number, story in enumerate(runs)]
+    (drills[2] / "services-pve1.log").write_text("== web.service\n<no such file>")
+    write_result(drills[-1], RESULTS)
+    render(RESULTS, single_file=False)
+    shutil.rmtree(RESULTS)
+    render(RESULTS, single_file=False)
+    results = [json.loads(file.read_text()) for file in HTML.glob("data/test-results/*.json")]
+    failed, passed = sorted(results, key=lambda result: result["status"])
+    assert (failed["status"], passed["status"]) == ("failed", "passed")
+    assert failed["retries"] == passed["history"] == []
+    earlier = {run["status"]: run for run in failed["history"]}
+    assert (len(failed["history"]), earlier.keys()) == (3, {"skipped", "failed", "passed"})
+    assert "k3s1" in earlier["failed"]["error"]["message"]
+    assert [category["name"] for category in failed["categories"]] == ["Failed: guests boot"]
+    assert "Logs of the failed services on pve1" in json.dumps(failed["attachments"])
+    assert "&lt;no such file&gt;" in (HTML / drill_pages.page_url(drills[2].name)).read_text()
+    (recovery,) = (own for own in passed["parameters"] if own["name"] == "recovery time")
+    assert (recovery["value"], recovery["excluded"]) == ("'83s'", True)
+    (metric,) = json.loads((HTML / "widgets/metrics.json").read_text())["current"]
+    assert (metric["title"], round(metric["value"])) == ("Reboot of pve2", 83)
