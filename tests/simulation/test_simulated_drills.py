@@ -84,10 +84,12 @@ def test_journal_html_report_and_junit_xml_mark_a_simulated_drill_as_simulated(
     pages = [*(failing.home / "reports/simulated/html").rglob("*.html")]
     assert len(pages) == 3
     assert all("simulated" in page.read_text() for page in pages)
-    cases = ElementTree.parse(failing.home / "it.xml").iter("testcase")
+    cases = ElementTree.parse(failing.home / "it.xml").findall(".//testcase")
     assert [it.find(".//property[@name='simulated']") is not None for it in cases] == [True, True]
-    properties = {own.get("name"): own.get("value") for own in cases[0].iter("property")}
-    assert 0 < float(properties["recovery_s"]) < float(properties["budget_s"])
+    properties = [{own.get("name"): own.get("value") for own in case.iter()} for case in cases]
+    by_verdict = {own["verdict"]: own for own in properties}
+    assert 0 < float(by_verdict["pass"]["recovery_s"]) < float(by_verdict["pass"]["budget_s"])
+    assert "recovery_s" not in by_verdict["fail"]
 
 
 def test_custom_scenarios_run_in_simulation_and_are_unproven_on_an_unsupported_command(

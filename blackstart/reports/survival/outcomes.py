@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
@@ -155,8 +155,13 @@ class DrillOutcomes:
 
     def _started_by_undo(self, machine: Machine) -> set[str]:
         """Return the services that ran again only because the undo started them."""
-        if Verdict.FAIL not in self._verdicts(machine.name, Reason.NOT_HEALED):
-            return set()
+        started: set[str] = set()
+        for item in self.summary.judgements_with(Verdict.FAIL):
+            if (item.name, item.target.partition("/")[0]) == (Reason.NOT_HEALED, machine.name):
+                started |= {*_side_effects(machine, item.evidence)} or self._started_late(machine)
+        return started
+
+    def _started_late(self, machine: Machine) -> set[str]:
         waited_s = self.waited_until - (self.summary.marks.injected_at or 0.0) - _START_ERROR_S
         late = {
             outage.service
@@ -209,6 +214,15 @@ class DrillOutcomes:
         subjects = (f"node/{host}", f"guest/{host}")
         probes = [probe for probe in self.summary.probes if probe.subject in subjects]
         return any(probe.outage for probe in probes) if probes else host in self.reach.hosts
+
+
+def _side_effects(machine: Machine, evidence: Iterable[str]) -> Iterator[str]:
+    """Yield the services that a judgement names as stopped together with the fault's target."""
+    for line in evidence:
+        label, _, key = line.partition(": ")
+        if label == "affected":
+            engine, _, name = key.rpartition(" ")
+            yield machine.container_named(name) if engine in ("container", "podman") else name
 
 
 def _owner_of(machine: Machine, path: str) -> str | None:

@@ -186,7 +186,8 @@ def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
 
 @pytest.mark.usefixtures("allure")
 def test_allure_counts_latest_results_and_has_earlier_runs_as_history():
-    runs = (stories.PASSED, stories.FAILED, stories.FAILED, Story(node="pve2"), stories.REFUSED)
+    other = Story(node="pve2", held_s=0.0)
+    runs = (stories.PASSED, stories.FAILED, stories.FAILED, other, stories.REFUSED)
     drills = [make(DRILLS, story, number) for number, story in enumerate(runs)]
     (drills[2] / "services-pve1.log").write_text("== web.service\n<no such file>")
     write_result(drills[-1], RESULTS)

@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
@@ -220,6 +221,21 @@ def test_edit_in_a_shared_directory_concerns_only_its_program(site, file, owner)
     site.nas_outage(20)
     results = results_of(table_of(site), "cpu-load")
     assert [name for name, (result,) in results.items() if result.changed] == [owner]
+
+
+def test_side_effect_that_the_undo_restarted_fails_instead_of_the_target(site):
+    restarted = Judgement(
+        name=Reason.NOT_HEALED,
+        target="app",
+        verdict=Verdict.FAIL,
+        reason="it stayed down",
+        evidence=("affected: container blog-web-1",),
+    )
+    site.break_service("service-kill", "shop.service", extra=(restarted,))
+    results = results_of(table_of(site), "service-kill")
+    assert [name for name, (own,) in results.items() if own.outcome == "fail"] == [
+        "container blog/web"
+    ]
 
 
 def test_second_edit_of_a_file_makes_a_result_old(site: StoredSite) -> None:
