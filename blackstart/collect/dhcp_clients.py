@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TypeVar
 
-from blackstart.drivers.base import Site
+from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import gather
+from blackstart.drivers.sections import ShellFile
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.dhcp_clients import HostAddresses, LeaseLoss, NicAddress
 from blackstart.model.hosting import running_hosts
@@ -37,6 +39,7 @@ _LOSS_MESSAGES = tuple(
         r"(?P<device>)lease lost, entering init state",  # udhcpc
     )
 )
+READ_MAAS_BACKENDS = shlex.join(["sh", "-c", ShellFile(__file__)("maas_backends")])
 _LOG_LINE = re.compile(r"(?P<time>\d+\.\d+) (?P<program>[\w-]+)(\[\d+\])?: (?P<text>.*)")
 
 
@@ -49,6 +52,15 @@ def read_addresses(site: Site) -> dict[str, HostAddresses]:
 def read_lease_losses(site: Site, hosts: Iterable[str]) -> dict[str, tuple[LeaseLoss, ...]]:
     """Read from each host's journal when its DHCP client had no lease."""
     return _read_each(site, hosts, READ_CLIENT_LOG, parse_lease_losses)
+
+
+def read_maas_backends(runner: CommandRunner, host: str) -> list[tuple[str, str]]:
+    """Read the role and address of each server that a controller uses. Raises ``DriverError``."""
+    result = runner.run(host, READ_MAAS_BACKENDS, timeout_s=2 * TIMEOUT_S)
+    if not result.ok:
+        raise Rejected(f"{host}: MAAS's configuration could not be read: {result.stderr.strip()}")
+    rows = (line.partition(" ") for line in dict.fromkeys(result.stdout.splitlines()))
+    return [(f"MAAS's {role}", address) for role, _, address in rows]
 
 
 def parse_addresses(output: str, read_at: float) -> HostAddresses:

@@ -6,9 +6,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.faults.base import FaultPlan, Reversibility
+from blackstart.faults.nas_clients import affected_mounts
 from blackstart.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.hoststate.model import HostState
+from blackstart.hoststate.storage.readers import fails_during_outage
 from blackstart.hoststate.waiting import TimedState
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE
+from blackstart.model.fault_parameters import PROTOCOLS
+from blackstart.model.fault_table import kind_of
+from blackstart.model.impact import Disruption, impact
 from blackstart.model.inventory import Inventory
 
 
@@ -52,7 +58,37 @@ class TimedFault:
             units=plan.stopped_units if is_local else frozenset(),
             was_held=plan.reversibility is Reversibility.REVERSIBLE,
             context=plan.strength.context,
+            failed_shares=failing_shares(plan, host, inventory, states),
         )
+
+
+def failing_shares(
+    plan: FaultPlan, host: str, inventory: Inventory, states: Mapping[str, HostState]
+) -> tuple[str, ...]:
+    """Return a host's mount points at which a fault makes reads fail instead of wait."""
+    scope, affected = kind_of(plan.fault).interrupts_shares, affected_mounts(inventory, plan)
+    declared = {mount.path: mount for mount in affected if scope and mount.host == host}
+    if scope == "exports":
+        return tuple(declared)
+    down = impact(Disruption(plan.nodes_down), inventory).hosts
+    if host in down:
+        return ()
+    servers = [(name, protocol) for name in down for protocol in PROTOCOLS.choices]
+    if scope == "server":
+        servers += ((mount.server, mount.protocol) for mount in affected)
+    endpoints = {
+        (address, protocol)
+        for name, protocol in servers
+        for address in _addresses(name, inventory, states)
+    }
+    # An idle automount, and a host that was not read, show no options.
+    points = {path for path, mount in declared.items() if mount.protocol == "smb"}
+    mounts = states[host].mounts.value if host in states else None
+    for path, mount in (mounts or {}).items():
+        is_cut = path in declared or (mount.server, PROTOCOL_OF_TYPE.get(mount.type)) in endpoints
+        if is_cut and fails_during_outage(mount.type, mount.options):
+            points.add(path)
+    return tuple(sorted(points))
 
 
 def _addresses(name: str, inventory: Inventory, states: Mapping[str, HostState]) -> set[str]:

@@ -15,10 +15,20 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.model.dhcp_clients import ClientRecord, HostAddresses
 from blackstart.model.facts import NEIGHBOURS
 from blackstart.model.hosting import dhcp_hosts, running_hosts
+from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement
 
 _DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_SNAP, "maas-rackd.service"})
 """The units whose stop ends DHCP. MAAS's DHCP server is bound to its rack controller."""
+
+
+def stops_dhcp(inventory: Inventory, plan: FaultPlan) -> bool:
+    """Return whether a plan keeps a declared DHCP server stopped."""
+    return (
+        plan.fault == "service-stop"
+        and plan.target in dhcp_hosts(inventory)
+        and not _DHCP_UNITS.isdisjoint(plan.stopped_units)
+    )
 
 
 @dataclass
@@ -32,11 +42,7 @@ class LeaseWatch:
 
     @property
     def _stops_dhcp(self) -> bool:
-        return (
-            self.plan.fault == "service-stop"
-            and self.plan.target in dhcp_hosts(self.site.inventory)
-            and not _DHCP_UNITS.isdisjoint(self.plan.stopped_units)
-        )
+        return stops_dhcp(self.site.inventory, self.plan)
 
     def read_leases(self) -> None:
         """Record when each lease expires. Call this as soon as the server has stopped."""

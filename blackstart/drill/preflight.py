@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from blackstart.drill.automounts import AutomountProbes, wait_until_idle
-from blackstart.drill.clients import describe_clients
+from blackstart.drill.clients import describe_clients, describe_share_readers
 from blackstart.drill.clock import Condition, DrillAborted, InterruptibleClock
 from blackstart.drill.follow_ups import FollowUpFaults
 from blackstart.drill.forecasting import (
@@ -23,6 +23,7 @@ from blackstart.drill.host_states import HostStates
 from blackstart.drill.ipv6_records import with_ipv6_records_before
 from blackstart.drill.last_reads import LastReads, RecentFacts
 from blackstart.drill.log import DrillLog
+from blackstart.drill.side_effects import with_side_effects
 from blackstart.drill.steady_state import RecoveryWait
 from blackstart.drill.strength import BlockHolds, TunedFault, tune
 from blackstart.drill.suites import DrillSuites
@@ -419,6 +420,7 @@ class Admission:
         if tuned.strength.values or tuned.strength.open_ended:
             recorded = {strength.KEY: tuned.strength.model_dump(mode="json")}
             first = replace(first, parameters={**first.parameters, **recorded})
+        first, *others = with_side_effects(site, self.terms, (first, *others))
         return tuned, (self._with_deadman(first), *others)
 
     def _show_strength(self, tuned: TunedFault) -> None:
@@ -494,8 +496,10 @@ class Admission:
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
         self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
-        for text in describe_clients(self.site, plan) if self.terms.plan_only else ():
-            self.log.note(Note(text, NoteKind.NOTICE))
+        if self.terms.plan_only:
+            readers = describe_share_readers(self.site, self.terms, plan)
+            for text in (*describe_clients(self.site, plan), *readers):
+                self.log.note(Note(text, NoteKind.NOTICE))
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.parameters.get("foretold", ()):
             self.log.note(line)

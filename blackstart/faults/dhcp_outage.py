@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from blackstart.collect.dhcp_clients import read_addresses
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.base import FaultPlan
 from blackstart.faults.service_stop import ServiceStop
 from blackstart.faults.units import full_unit_names
 from blackstart.model.fault_parameters import DURATION
@@ -33,20 +31,6 @@ class DhcpOutage(ServiceStop):
         return RealEvent(
             (Requirement(DURATION.name, float(lease_s), expiry),), duration_s=lease_s + MARGIN_S
         )
-
-    def plan(self, site: Site) -> FaultPlan:
-        """Plan the stop, with a notice that names the hosts whose addresses are leased."""
-        plan = super().plan(site)
-        clients = [
-            host
-            for host, reading in read_addresses(site).items()
-            if any(address.is_leased for address in reading.addresses)
-        ]
-        if not clients:
-            return plan
-        notice = f"DHCP clients that may lose their addresses until the undo: {', '.join(clients)}"
-        notices = [*plan.parameters.get("notices", ()), notice]
-        return replace(plan, parameters={**plan.parameters, "notices": notices})
 
 
 def stop_dhcp_until_leases_expire(host: str, *units: str) -> DhcpOutage:

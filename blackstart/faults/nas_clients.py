@@ -9,15 +9,16 @@ from typing import TypeVar
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected
+from blackstart.faults.base import FaultPlan
 from blackstart.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.model.client_mounts import READ_TABLE, MountTable
 from blackstart.model.fault_parameters import DURATION, PROTOCOLS
-from blackstart.model.inventory import NfsMount
+from blackstart.model.inventory import Inventory, NfsMount
 from blackstart.model.mount_answer import MountAnswer, mount_probe_command, parse_mount_probe
 from blackstart.model.quantities import format_duration
 from blackstart.model.steps import Simulated
 from blackstart.model.strength import Requirement, duration_beyond
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.subjects import AT_ONCE, subject
 from blackstart.pace import paced_seconds
 
 PROBE_S = paced_seconds(3)
@@ -26,6 +27,12 @@ HEALTHY_PROBE_S = paced_seconds(12)
 """The timeout before a fault, which lets a slow host finish an automount."""
 Mounts = Mapping[str, NfsMount]
 T = TypeVar("T")
+
+
+def affected_mounts(inventory: Inventory, plan: FaultPlan) -> tuple[NfsMount, ...]:
+    """Return the declared mounts in a plan's blast radius."""
+    declared = inventory.mounts.items()
+    return tuple(mount for name, mount in declared if subject("mount", name) in plan.blast_radius)
 
 
 def probe_mount(site: Site, mount: NfsMount, timeout_s: int | None = None) -> MountAnswer:

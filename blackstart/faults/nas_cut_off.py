@@ -18,6 +18,7 @@ from pydantic import Field
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.nas import NasFault
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values
 from blackstart.model.deadman import HOME
 from blackstart.model.inventory import NfsMount
 from blackstart.model.mount_answer import PORTS, MountState
@@ -26,7 +27,7 @@ from blackstart.model.subjects import mounts_to_probe
 from blackstart.model.undo import DropTable, OwnTable
 
 MOUNTED = (
-    'echo "$HOME"; findmnt --json --list --types nfs,nfs4,cifs,smb3 '
+    f'echo "$HOME"; findmnt --json --list --types {",".join(PROTOCOL_OF_TYPE)} '
     "--output TARGET,SOURCE,FSTYPE,OPTIONS"
 )
 NEEDED = (HOME, "/etc/systemd/system", "/usr/bin")
@@ -81,7 +82,7 @@ class Share:
     @classmethod
     def from_findmnt_row(cls, row: dict[str, str]) -> Share:
         """Parse a row of findmnt(8) output. Raises ``KeyError`` or ``ValueError``."""
-        options = dict(option.partition("=")[::2] for option in row["options"].split(","))
+        options = option_values(row["options"].split(","))
         address = str(ip_address(options["addr"].partition("%")[0]))
         usual = PORTS["nfs" if row["fstype"].startswith("nfs") else "smb"]
         # A bind mount of a directory shows as SOURCE[/directory].

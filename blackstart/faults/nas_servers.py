@@ -8,6 +8,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.faults.units import stop_steps_for_unit
+from blackstart.linux.systemd import parse_blocks
 from blackstart.model.changes import StopUnit
 from blackstart.model.steps import Answers, Simulated
 
@@ -30,9 +31,7 @@ def _active_units(site: Site, host: str, units: tuple[str, ...]) -> list[str]:
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
         raise Rejected(f"{host}: {command!r} exited {result.exit_code}: {result.stderr.strip()}")
-    # Blocks of KEY=VALUE, separated by empty lines (systemctl(1)).
-    blocks = (block.splitlines() for block in result.stdout.strip().split("\n\n"))
-    states = (dict(line.partition("=")[::2] for line in block) for block in blocks)
+    states = parse_blocks(result.stdout.splitlines())
     return list(dict.fromkeys(unit["Id"] for unit in states if unit.get("ActiveState") == "active"))
 
 

@@ -22,6 +22,7 @@ from blackstart.hoststate.model import (
     error_kind,
     error_reason,
 )
+from blackstart.hoststate.storage.readers import compare_share_readers
 from blackstart.hoststate.subject import Subject
 from blackstart.hoststate.subjects import SUBJECTS
 from blackstart.hoststate.subjects.clusters import compare_clusters
@@ -60,6 +61,7 @@ def compare(before: HostState, after: HostState, rules: Rules | None = None) -> 
             comparison.unread.append(_unread(subject, old, new, comparison.rules))
 
     _add_restart_loops(comparison)
+    compare_share_readers(comparison)
     attribute_to_workloads(comparison)
     drop_guest_resources(comparison)
     compare_clusters(comparison)

@@ -20,6 +20,7 @@ class FaultWindow:
         units: The units that it stopped on this host.
         was_held: Whether the drill kept it active and then reverted it.
         context: A text that puts its length into proportion, such as "nas takes 95s to reboot".
+        failed_shares: The mount points on this host at which it made reads fail.
     """
 
     began_at: float
@@ -29,6 +30,7 @@ class FaultWindow:
     units: frozenset[str] = frozenset()
     was_held: bool = True
     context: str = ""
+    failed_shares: tuple[str, ...] = ()
 
     @property
     def recovered_at(self) -> float:

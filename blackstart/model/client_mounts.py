@@ -10,10 +10,9 @@ import re
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from blackstart.model.host_storage import unescape
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mounts, unescape
 
 READ_TABLE = "cat /proc/self/mounts && { grep -E '^device |lease_time=' /proc/self/mountstats; :; }"
-PROTOCOL_OF_TYPE = {"nfs": "nfs", "nfs4": "nfs", "cifs": "smb", "smb3": "smb"}
 DEFAULT_LEASE_S = 90.0
 """The NFSv4 lease of Linux's server, assumed if the client does not report the lease."""
 MAX_TCP_TIMEOUT_S, MAX_UDP_TIMEOUT_S = 600.0, 60.0
@@ -54,15 +53,10 @@ class MountTable:
     @classmethod
     def parse(cls, output: str) -> MountTable:
         """Parse the output of ``READ_TABLE``."""
-        rows = (line.split(" ") for line in output.splitlines())
+        lines = (line for line in output.splitlines() if re.fullmatch(r"\S* /\S*( \S+){4}", line))
         entries = tuple(
-            TableEntry(
-                unescape(row[1]),
-                row[2],
-                dict(option.partition("=")[::2] for option in row[3].split(",")),
-            )
-            for row in rows
-            if len(row) == 6 and row[1].startswith("/")
+            TableEntry(mount.path, mount.type, option_values(mount.options))
+            for mount in parse_mounts(lines)
         )
         leases_s = {unescape(path): float(seconds) for path, seconds in _LEASE.findall(output)}
         return cls(entries, leases_s)

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+
+from blackstart.model.dhcp_facts import DhcpFacts
+from blackstart.model.hosting import running_hosts
+from blackstart.model.inventory import Inventory
+
+LEASE_CLIENTS = "lease_clients"
+"""The key in ``FaultPlan.parameters`` of the hosts that lose their leases, if any lease can end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,3 +61,37 @@ class ClientRecord:
     after: HostAddresses | None = None
     losses: tuple[LeaseLoss, ...] = ()
     without_address: str = ""
+
+
+def hosts_losing_leases(
+    inventory: Inventory,
+    server: DhcpFacts | None,
+    readings: Mapping[str, HostAddresses],
+    outage_s: float,
+) -> list[str] | None:
+    """Return the hosts whose leases may end while a server is down; ``None`` if no lease can.
+
+    A client renews at half of its lease time, so that only the other half is certain to be left. A
+    host without a reading counts if the server assigns its address.
+    """
+    partners = (server.failover.value or {}).values() if server else ()
+    if partners and all(state.partner_serves for state in partners):
+        return None
+    lease_s = server.lease_s.value if server else None
+    outlasts_leases = lease_s is not None and outage_s >= lease_s / 2
+
+    def may_expire(nic: NicAddress, read_at: float) -> bool:
+        if nic.expires_at is None:  # BusyBox's client sets no lifetime
+            return outlasts_leases and server is not None and server.has_leased(nic.address)
+        if server is not None and server.assigns(nic.address, nic.mac) is False:
+            return False
+        return outlasts_leases or nic.expires_at - read_at <= outage_s
+
+    def loses_lease(host: str) -> bool:
+        if reading := readings.get(host):
+            return any(may_expire(nic, reading.read_at) for nic in reading.addresses)
+        address = (inventory.nodes.get(host) or inventory.guests[host]).address
+        return outlasts_leases and server is not None and bool(server.assigns(str(address)))
+
+    hosts = list(filter(loses_lease, running_hosts(inventory)))
+    return hosts if hosts or outlasts_leases else None

@@ -129,3 +129,21 @@ class DhcpFacts(Record):
         source="dhcpd.leases", error="not recorded"
     )
     """The last state of each failover partner."""
+
+    def assigns(self, address: str, mac: str = "") -> bool | None:
+        """Return whether the server assigns an address; ``None`` if its files do not show that."""
+        configured, ranges = self.configured_host_entries, self.ranges
+        entries = (*(configured.value or ()), *(self.lease_file_host_entries.value or ()))
+        if (
+            any(address in entry.addresses or entry.mac == mac for entry in entries)
+            or any(address in pool for pool in ranges.value or ())
+            or self.has_leased(address)
+        ):
+            return True
+        is_complete = configured.known and ranges.known and (configured.value or ranges.value)
+        return False if is_complete else None
+
+    def has_leased(self, address: str) -> bool:
+        """Return whether the latest record of an address is an active lease."""
+        leases = self.leases.value or ()
+        return any(lease.address == address and lease.state == "active" for lease in leases)

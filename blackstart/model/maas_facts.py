@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Literal
 
+from pydantic import Field
+
 from blackstart.model.observed import Observed, Record, stored_keys
 
 ReservationKind = Literal["reservedip", "ipaddress", "static-link", "auto-link"]
@@ -72,7 +74,8 @@ class MaasNode(Record):
     """A MAAS machine (which MAAS installs) or device (to which it only assigns an address).
 
     ``power`` is the machine's power type (``ipmi``, ``virsh``, ``lxd`` ...), and ``pod`` the VM
-    host that it was created on.
+    host that it was created on. ``activity`` is its status while it runs from the network, such as
+    ``Deploying``; it is not stored.
     """
 
     system_id: str
@@ -82,6 +85,7 @@ class MaasNode(Record):
     interfaces: tuple[Interface, ...]
     power: str | None = None
     pod: str | None = None
+    activity: str = Field(default="", exclude=True)
 
 
 class Subnet(Record):

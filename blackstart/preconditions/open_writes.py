@@ -22,7 +22,9 @@ from blackstart.model.open_writes import (
 )
 
 MAX_HARD_WAIT_S = 20.0
-"""The longest outage that a hard mount hides. A guest's disk driver gives up after 30 s."""
+"""The longest duration of an outage that a hard mount is trusted to hide."""
+GUEST_DISK_TIMEOUT_S = 30.0
+"""The time after which a guest's disk driver gives up."""
 MIN_UPLOAD_BYTES = 16 * 1024
 """By how much a client's requests must exceed twice the replies to count as an upload."""
 
@@ -32,7 +34,7 @@ class Outage:
     """A planned interruption of shares.
 
     ``mounts`` are the declared mounts that it affects. ``is_long`` says that it may last longer
-    than ``MAX_HARD_WAIT_S``.
+    than ``MAX_HARD_WAIT_S``. ``stall_s`` is how long a write may wait.
     """
 
     scope: ShareScope
@@ -40,6 +42,7 @@ class Outage:
     mounts: tuple[NfsMount, ...]
     protocols: frozenset[ShareProtocol]
     is_long: bool
+    stall_s: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -58,7 +61,7 @@ class WritesAtRisk:
                 if file.content is not None and self._is_interrupted(host, file.mount):
                     groups.setdefault((file.holder.partition(" (")[0], file.mount), []).append(file)
             for (_, mount), files in groups.items():
-                if (risk := self._risk_on(mount)) is not None:
+                if (risk := self._risk_on(mount, files)) is not None:
                     file = min(files, key=lambda file: file.content == "unidentified file")
                     yield (
                         f"{host}: {file.holder} has the {file.content} {file.path}"
@@ -92,13 +95,19 @@ class WritesAtRisk:
                 f"{_and_more(len(locks))} on {self.outage.target}"
             )
 
-    def _risk_on(self, mount: ShareMount) -> str | None:
+    def _risk_on(self, mount: ShareMount, files: list[OpenFile]) -> str | None:
         if mount.mode != "hard":
             return "where writes fail instead of waiting"
         if self.outage.scope == "exports":
             return "where writes fail at once without the export"
         if self.outage.is_long:
             return f"where writes would wait for more than {MAX_HARD_WAIT_S:.0f} s"
+        may_time_out = any(file.content in ("guest disk", "unidentified file") for file in files)
+        if may_time_out and self.outage.stall_s >= GUEST_DISK_TIMEOUT_S:
+            return (
+                f"where writes would wait for about {self.outage.stall_s:.0f} s, and a guest gives "
+                f"up after {GUEST_DISK_TIMEOUT_S:.0f} s"
+            )
         return None
 
     def _is_interrupted(self, host: str, mount: ShareMount) -> bool:

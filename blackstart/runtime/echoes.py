@@ -45,7 +45,8 @@ _DIRECTIVE_NOUN = (
 _AMBIGUOUS_NOUN = r"keyword|option|parameter|key|unrecognized|to|for"
 """What follows these may be a surplus argument, so it counts as a name only with an underscore."""
 _STATEMENT_NOUN = (
-    r">>>|statement|query|processing|line(?: +\d+\]?| unrecognized)?|quote|attribute name"
+    r">>>|statement|query|processing|quote|attribute name"
+    r"|line(?: +\d+(?:\]| in \S+)?| unrecognized)?"
 )
 _OBJECT_NOUN = (
     r"user|group|role|get(?:pw|gr)nam|host|upstream|address|interface|device|database|table|column"
@@ -152,7 +153,7 @@ def _is_wording(text: str) -> bool:
 
 
 def _ends_with(nouns: str, text: str) -> bool:
-    return re.search(rf"(?i)(?<!\w)(?:{nouns})[ :(\[<]*$", text[-60:]) is not None
+    return re.search(rf"(?i)(?<!\w)(?:{nouns})[ :(\[<]*$", text[-120:]) is not None
 
 
 def _is_name(text: str) -> bool:

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from blackstart.collect.dhcp_clients import READ_CLIENT_LOG
+from blackstart.collect.dhcp_clients import READ_CLIENT_LOG, READ_MAAS_BACKENDS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.faults.clock import KEEPERS
@@ -96,6 +96,7 @@ ASKED = {
     GUESTS: "_count_guests",
     LEASE: "_print_lease",
     READ_CLIENT_LOG: "_succeed_silently",
+    READ_MAAS_BACKENDS: "_succeed_silently",
     MANAGED: "_test_networkd_active",
     RENEW: "_renew_lease",
     LIST_SNAP_DAEMONS: "_print_snap_daemons",

@@ -115,3 +115,34 @@ def test_outage_of_all_of_maas_needs_a_max_duration(tmp_path: Path, limit: str) 
     options = ("--simulated", f"--inventory={inventory}", "--collect-only", "-q", "-k", MAAS_OUTAGE)
     output = running.run(tmp_path, "blackstart", "drill", *options).said
     assert (f"{MAAS_OUTAGE}[dns1]" in output) == bool(limit), output
+
+
+def with_group(*members: str) -> Inventory:
+    group = site().never_down["names"].model_copy(update={"any_of": members})
+    return site().model_copy(update={"never_down": {"apps": group}})
+
+
+@pytest.mark.parametrize("members", [("guest/dns2",), ("guest/box", "guest/k1")])
+def test_lease_outage_respects_never_down(tmp_path, members):
+    with pytest.raises(Refusal, match="every member of a never_down group: apps"):
+        plan(tmp_path, with_group(*members))
+
+
+@pytest.mark.parametrize(
+    ("members", "seconds"),
+    [
+        (("guest/box", "guest/k1"), 30),
+        (("guest/box", "guest/dns1"), 150),
+        (("guest/box", "dns/dns2"), 150),
+    ],
+    ids=["no lease ends", "static member", "name server beside the DHCP server"],
+)
+def test_lease_outage_runs_if_a_member_keeps_answering(tmp_path, members, seconds):
+    summary = plan(tmp_path, with_group(*members), settings={"duration": float(seconds)})
+    assert summary.strength.duration_s == seconds
+
+
+def test_plan_has_the_clients_in_its_blast_radius(tmp_path):
+    harness = Harness(tmp_path, World(site(), Lies()))
+    SCENARIOS[DHCP_OUTAGE](harness.drill(plan_only=True), "dns2")
+    assert "blast radius: dns2, box, k1" in harness.watcher.notes

@@ -199,3 +199,16 @@ def test_rack_outage_lasts_two_minutes_and_leaves_nothing_untested(
         Harness(tmp_path, World(load(ROOT / "inventory" / file))), stop_nas_file_server("nas1")
     )
     assert (fault.hold_s, fault.strength.untested) == (120, ())
+
+
+@pytest.mark.parametrize("protocol", ["smb", "nfs"])
+def test_plan_shows_the_stall_and_warns_only_of_a_mount_that_fails(tmp_path, protocol):
+    harness = Harness(tmp_path, World(site_with(protocol, protocols=[protocol])))
+    drill, fault = harness.drill(plan_only=True), block_ports_on_nas("nas1")
+    drill.options = replace(drill.options, duration="auto")
+    with drill.fault(fault):
+        drill.recovers(*promises(harness.site, fault))
+    output = "\n".join(harness.watcher.notes)
+    assert "clients stall for about 55s" in output
+    for text in (f"reads of /mnt/{protocol} on a2 will fail", "playlists", "drill --twin -k one"):
+        assert (text in output) == (protocol == "smb")

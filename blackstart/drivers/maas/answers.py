@@ -231,7 +231,15 @@ def parse_devices(answer: object) -> tuple[MaasNode, ...]:
     return tuple(_parse_node(entry, "device") for entry in require_object_list(answer))
 
 
+_NETWORK_BOOTED = (
+    *("Commissioning", "Deploying", "Testing", "Releasing", "Disk erasing"),
+    *("Entering rescue mode", "Rescue mode", "Exiting rescue mode"),
+)
+"""The statuses in which a machine needs MAAS and its DHCP server (``NODE_STATUS_CHOICES``)."""
+
+
 def _parse_node(entry: Json, kind: str) -> MaasNode:
+    status = entry.get("status_name")
     return MaasNode.model_validate(
         {
             "system_id": entry["system_id"],
@@ -243,6 +251,7 @@ def _parse_node(entry: Json, kind: str) -> MaasNode:
             ),
             "power": entry.get("power_type"),
             "pod": (entry.get("pod") or {}).get("name"),
+            "activity": status if status in _NETWORK_BOOTED else "",
         }
     )
 

@@ -11,6 +11,7 @@ from blackstart.drivers.base import Site
 from blackstart.faults.base import FaultPlan
 from blackstart.model.closed import is_nas_without_login
 from blackstart.model.cluster import Cluster, View
+from blackstart.model.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.guest_ids import proxmox_cluster_members
 from blackstart.model.impact import Impact, impact
@@ -39,6 +40,11 @@ class Request:
         return frozenset(self.impact.hosts)
 
     @property
+    def lease_clients(self) -> tuple[str, ...]:
+        """The hosts that keep running, but lose their addresses during an outage of DHCP."""
+        return tuple(self.plan.parameters.get(LEASE_CLIENTS, ()))
+
+    @property
     def clusters(self) -> tuple[Cluster, ...]:
         """The site's clusters. Other machines are read only if an affected one is a member."""
         reader, views = self.site.cluster_views, self.views
@@ -58,7 +64,8 @@ class Request:
             self.plan.target,
             self.plan.undo_host,
         }
-        concerned |= {guests[name].node for name in guests if name in concerned}
+        hosted = concerned - ({*self.lease_clients} - {self.plan.target})
+        concerned |= {guests[name].node for name in guests if name in hosted}
         return tuple(name for name in self.site.inventory.nodes if name in concerned)
 
     @property
@@ -73,8 +80,9 @@ class Request:
 
     @property
     def members_down(self) -> tuple[str, ...]:
-        """The cluster members that the fault takes down."""
-        return proxmox_cluster_members(self.site.inventory, self.plan.nodes_down)
+        """The cluster members that the fault takes down, or off the network."""
+        leased = (name for name in self.lease_clients if name in self.site.inventory.nodes)
+        return proxmox_cluster_members(self.site.inventory, (*self.plan.nodes_down, *leased))
 
 
 @dataclass(frozen=True, slots=True)

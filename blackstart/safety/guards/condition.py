@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 
+from blackstart.faults.daemons import MAAS_DHCP
+from blackstart.faults.service import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
 from blackstart.model.closed import GRANT, is_nas_without_login, node_names_and_address
 from blackstart.model.differences import tolerates
 from blackstart.model.drift_mark import MARK, print_marker_command
@@ -14,6 +16,7 @@ from blackstart.model.facts import Mount, Observed
 from blackstart.model.families import canonical_address
 from blackstart.model.fault_table import kind_of
 from blackstart.model.guest_ids import guest_id_and_tool, missing_agent_hint
+from blackstart.model.impact import Disruption, Impact, impact
 from blackstart.model.maas_health import describe_dead_services
 from blackstart.model.mounting import server_in
 from blackstart.model.subjects import mounts_to_probe
@@ -287,7 +290,8 @@ class NeverDownSurvives:
         groups = request.site.inventory.never_down
         problems = [
             problem
-            for problem in never_down_problems(request.impact, request.facts)
+            for effect in _independent_impacts(request)
+            for problem in never_down_problems(effect, request.facts)
             if problem.effect not in (Effect.UNPROVEN, Effect.GAP)
         ]
         if not problems:
@@ -302,4 +306,20 @@ class NeverDownSurvives:
         if kind_of(request.plan.fault).takes_all_down:
             return Pass(f"a cold start deliberately takes down these never_down groups: {named}")
         fixes = "; ".join(dict.fromkeys(problem.fix for problem in problems))
+        if clients := ", ".join(request.lease_clients):
+            fixes += f", or give one a static address: the leases of {clients} would end"
         return f"the fault would take down every member of a never_down group: {named}; {fixes}"
+
+
+def _independent_impacts(request: Request) -> list[Impact]:
+    """Return what a fault takes down; if it stops only DHCP, the server and its clients apart.
+
+    The server's other services, such as DNS, keep answering while its clients are offline.
+    """
+    plan, dhcp_only = request.plan, {*DHCP_SERVER_UNITS, *MAAS_DHCP} - {*DNS_SERVER_UNITS}
+    if not request.lease_clients or not plan.stopped_services <= dhcp_only:
+        return [request.impact]
+    return [
+        impact(Disruption(blast_radius=hosts), request.site.inventory, request.facts)
+        for hosts in ((plan.target,), request.lease_clients)
+    ]

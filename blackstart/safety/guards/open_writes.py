@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
+from blackstart.faults.base import FaultPlan
+from blackstart.faults.nas_clients import affected_mounts
 from blackstart.model.fault_parameters import PROTOCOLS
 from blackstart.model.fault_table import ShareScope, kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.open_writes import ServerQuery, ShareProtocol
-from blackstart.model.subjects import subject
+from blackstart.model.stalls import client_stall_s
 from blackstart.preconditions.open_writes import MAX_HARD_WAIT_S, Outage, WritesAtRisk
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
+from blackstart.safety.terms import Terms
 
 MAX_LISTED = 8
+COMBINED = "combined"
+"""The key in ``FaultPlan.parameters`` that marks an outage which lasts while other faults run."""
 _PROTOCOLS: tuple[ShareProtocol, ...] = ("nfs", "smb")
 
 
@@ -45,48 +51,64 @@ class NoOpenWrites:
             if host not in readable
         ]
         if risks or unknown:
-            return self._refusal(request, outage, risks, unknown)
+            return self._refusal(request, rules, risks, unknown)
         clients = f", and {outage.target} reports no other client that writes" if query else ""
         return Pass(f"no disk image or database is at risk on {', '.join(readable)}{clients}")
 
     def _refusal(
-        self, request: Request, outage: Outage, risks: list[str], unknown: list[str]
+        self, request: Request, rules: WritesAtRisk, risks: list[str], unknown: list[str]
     ) -> str:
         listed = risks[:MAX_LISTED]
         if len(risks) > MAX_LISTED:
             listed.append(f"and {len(risks) - MAX_LISTED} more")
+        remedy = "Stop these writers first" if risks else "Fix that first"
+        if not unknown and (seconds := _longest_safe_duration_s(request.plan, rules)):
+            remedy += f", shorten the outage with --set duration={seconds}s"
+            if request.terms.duration is None:
+                remedy += " (and any drill.hold to match)"
         text = (
-            f"the outage could destroy data: {'; '.join([*listed, *unknown])}. "
-            f"{'Stop these writers' if risks else 'Fix that'} first, or accept the risk with "
-            f"--waive {self.name}=REASON"
+            f"the outage could destroy data: {'; '.join([*listed, *unknown])}. {remedy}, or accept "
+            f"the risk with --waive {self.name}=REASON"
         )
-        # A twin is read over ssh, so a NAS without a login cannot have one.
-        if any(request.site.inventory.ssh_of(mount.server) is None for mount in outage.mounts):
-            return text
-        return f"{text}. To drill copies of the machines instead, run: {_twin_command(request)}"
+        return text + twin_advice(request.site.inventory, request.terms, request.plan)
 
 
-def _twin_command(request: Request) -> str:
-    terms = request.terms
+def twin_advice(inventory: Inventory, terms: Terms, plan: FaultPlan) -> str:
+    """Return a sentence to append, with the command that runs an outage of shares on twins."""
+    # A twin is read over ssh, so a NAS without a login cannot have one.
+    if any(inventory.ssh_of(mount.server) is None for mount in affected_mounts(inventory, plan)):
+        return ""
     # A shipped scenario has no file in the user's directory, so it is selected by name.
     is_local = Path(terms.test.partition("::")[0]).is_file()
     selection = [terms.test] if is_local else ["-k", terms.scenario]
-    options = request.plan.strength.options()
-    return blackstart_command(shlex.join(["drill", "--twin", *selection, *options]))
+    arguments = shlex.join(["drill", "--twin", *selection, *plan.strength.options()])
+    return f". To drill copies of the machines instead, run: {blackstart_command(arguments)}"
+
+
+def _is_open_ended(plan: FaultPlan) -> bool:
+    return plan.strength.open_ended or COMBINED in plan.parameters
+
+
+def _longest_safe_duration_s(plan: FaultPlan, rules: WritesAtRisk) -> int | None:
+    """Return the longest duration with which the same outage would pass, if there is one."""
+    if _is_open_ended(plan) or any(rules.on_server()):
+        return None
+    for seconds in range(int(MAX_HARD_WAIT_S), 0, -5):
+        outage = replace(rules.outage, is_long=False, stall_s=client_stall_s(plan.fault, seconds))
+        if not any(replace(rules, outage=outage).on_clients()):
+            return seconds
+    return None
 
 
 def _outage_of(request: Request, scope: ShareScope) -> Outage:
     plan, strength = request.plan, request.plan.strength
-    mounts = tuple(
-        mount
-        for name, mount in request.site.inventory.mounts.items()
-        if subject("mount", name) in plan.blast_radius
-    )
+    mounts = affected_mounts(request.site.inventory, plan)
     protocols = {mount.protocol for mount in mounts}
     if isinstance(chosen := strength.values.get(PROTOCOLS.name), tuple):
         protocols |= {protocol for protocol in _PROTOCOLS if protocol in chosen}
-    is_long = strength.open_ended or strength.duration_s > MAX_HARD_WAIT_S
-    return Outage(scope, plan.target, mounts, frozenset(protocols), is_long)
+    stall_s = client_stall_s(plan.fault, strength.duration_s)
+    is_long = _is_open_ended(plan) or strength.duration_s > MAX_HARD_WAIT_S
+    return Outage(scope, plan.target, mounts, frozenset(protocols), is_long, stall_s)
 
 
 def _hosts_with_login(inventory: Inventory) -> list[str]:

@@ -16,6 +16,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.ssh_access import JumpHost
 from blackstart.model.subjects import behind_jump_hosts, hosts_with_login
 from blackstart.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
+from blackstart.safety.guards.leases import refuse_leased_undo
 
 
 class OutOfBandProven:
@@ -70,6 +71,7 @@ class OwnPathSurvives:
         here, falling = seen.value, _names_going_down(request)
         return (
             self._check_own_machine(request, here)
+            or refuse_leased_undo(request, here)
             or self._check_jump_hosts(request)
             or self._check_gateways(request.site.inventory, here, falling)
             or self._check_bmc_names(request, here, falling)

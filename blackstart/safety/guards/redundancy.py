@@ -54,9 +54,10 @@ def rulings_for_fault(request: Request, guard: str) -> list[Ruling]:
     if kind_of(plan.fault).takes_all_down:
         return []
     clusters = [cluster for cluster in request.clusters if kinds[cluster.kind].guard == guard]
-    if plan.stopped_services:
-        return rulings_for(clusters, {plan.target}, plan.stopped_services)
-    return rulings_for(clusters, request.expected_down)
+    if not plan.stopped_services:
+        return rulings_for(clusters, request.expected_down)
+    on_target = rulings_for(clusters, {plan.target}, plan.stopped_services)
+    return [*on_target, *rulings_for(clusters, request.lease_clients)]
 
 
 def refuse_unless_intact(request: Request, guard: str) -> str | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from blackstart.model.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.hosting import dhcp_hosts, maas_hosts
 from blackstart.preconditions.power import declared_readings, power_problems, ups_queries
 from blackstart.preconditions.reach import Reach
 from blackstart.preconditions.storage import storage_problems
@@ -38,7 +40,8 @@ class NothingAtWork:
             if name not in request.unaffected_nas_without_login
         ]
         hosts = site.circumstances.running_maintenance((*nodes, *inside))
-        if busy := [problem.text for problem in work_problems(Reach(request.impact), tasks, hosts)]:
+        problems = work_problems(Reach(request.impact), tasks, hosts)
+        if busy := [*(problem.text for problem in problems), *_interrupted_deployments(request)]:
             return (
                 f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
                 "again"
@@ -48,6 +51,18 @@ class NothingAtWork:
             "no cluster task is running, and no maintenance is running on "
             f"{', '.join(hosts)}{unseen_work}"
         )
+
+
+def _interrupted_deployments(request: Request) -> list[str]:
+    """Describe the machines that MAAS is working on, if the fault affects MAAS or DHCP."""
+    maas, inventory = request.facts.maas, request.site.inventory
+    servers = (*maas_hosts(inventory), *dhcp_hosts(inventory))
+    if maas is None or request.expected_down.isdisjoint(servers):
+        return []
+    if not maas.nodes.known and LEASE_CLIENTS in request.plan.parameters:
+        return [unreadable_refusal("whether MAAS is deploying a machine", maas.nodes)]
+    busy = (node for node in maas.nodes.value or () if node.activity)
+    return [f"{node.hostname} has the status {node.activity} in MAAS" for node in busy]
 
 
 class StorageSound:

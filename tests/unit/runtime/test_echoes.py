@@ -17,6 +17,10 @@ ECHOES = {
     "postgresql": ('LOG:  invalid value for parameter "port": "@@"', '"port"'),
     "postgresql, token": ('syntax error in file "/etc/a.conf" line 1, near token "@@"', "a.conf"),
     "postgresql, statement": ("STATEMENT:  SELECT login('app', '@@');", "SELECT"),
+    "pg_ctlcluster": (
+        "Error: invalid line 8 in /etc/a.conf: primary_conninfo = 'a'@@'",
+        "conninfo",
+    ),
     "sql": ("failed: ALTER USER app IDENTIFIED BY '@@'", "ALTER USER app"),
     "mariadb": ("[ERROR] mariadbd: unknown variable 'wsrep_st_auth=@@'", "wsrep_st_auth="),
     "mariadb, no equals sign": ("unknown option '--report_pasword @@'", "--report_pasword"),

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from blackstart.drill.side_effects import with_side_effects
 from blackstart.drill.strength import BlockHolds, tune
 from blackstart.faults.nas import unexport_nas_shares
 from blackstart.model.facts import Observed
@@ -49,13 +50,13 @@ def outage(
     strength: Strength | None = None,
     **writes: Observed[HostWrites],
 ) -> Request:
-    """Return the request for an outage of a2's shares, of 20 s by default."""
+    """Return the request for an outage of a2's shares, of 10 s by default."""
     request = planned(
         at(request_for(drills), inventory=SITE),
         fault=fault,
         target="a1" if fault == "nas-cut-off" else "a2",
         blast_radius=("mount/vms",),
-        parameters={KEY: (strength or lasting(20)).model_dump()},
+        parameters={KEY: (strength or lasting(10)).model_dump()},
     )
     return under(request, writes=writes)
 
@@ -86,8 +87,12 @@ def is_refused(request: Request) -> bool:
         ("nas-stop", "soft", lasting(1), True),
         ("nas-block", "softerr", lasting(20), True),
         ("nas-cut-off", "soft", lasting(20), True),
-        ("nas-stop", "hard", lasting(20), False),
-        ("nas-cut-off", "hard", lasting(20), False),
+        ("nas-stop", "hard", lasting(10), False),
+        ("nas-cut-off", "hard", lasting(15), False),
+        ("nas-stop", "hard", lasting(20), True),
+        ("nas-cut-off", "hard", lasting(20), True),
+        ("nas-block", "hard", lasting(20), True),
+        ("nas-block", "hard", lasting(21), True),
         ("nas-stop", "hard", lasting(21), True),
         ("nas-block", "hard", Strength(open_ended=True), True),
         ("nas-stale", "hard", lasting(1), True),
@@ -98,6 +103,44 @@ def test_open_disk_is_refused_by_mount_option_and_duration(
 ) -> None:
     request = outage(tmp_path, fault, strength, a1=observed(writing(HARD, mode=mode)))
     assert is_refused(request) == expected
+
+
+@pytest.mark.parametrize(
+    ("fault", "content", "seconds"),
+    [
+        ("nas-block", "guest disk", 15),
+        ("nas-stop", "guest disk", 10),
+        ("nas-block", "database", 20),
+        ("nas-stop", "disk image", 20),
+    ],
+)
+def test_refusal_suggests_a_duration_that_passes(tmp_path, fault, content, seconds):
+    def request(duration):
+        return outage(tmp_path, fault, lasting(duration), a1=observed(writing(HARD, content)))
+
+    assert f"shorten the outage with --set duration={seconds}s" in refusal(NAME, request(120))
+    assert not is_refused(request(seconds))
+    assert is_refused(request(seconds + 2))
+
+
+def test_no_duration_is_suggested_if_none_would_pass(tmp_path):
+    disk = observed(writing(HARD))
+    upload = serving(files=(ServedFile(protocol="nfs", client=LAPTOP, path="vms/a.tar"),))
+    for request in (
+        outage(tmp_path, a1=observed(writing(SOFT))),
+        outage(tmp_path, strength=Strength(open_ended=True), a1=disk),
+        outage(tmp_path, strength=lasting(20), a1=disk, a2=upload),
+        outage(tmp_path, strength=lasting(20), a1=disk, a2=unavailable()),
+    ):
+        assert "shorten" not in refusal(NAME, request)
+
+
+def test_short_outage_is_refused_if_it_lasts_while_another_fault_runs(tmp_path):
+    request = outage(tmp_path, a1=observed(writing(HARD)))
+    plans = (request.plan, request_for(tmp_path).plan)
+    combined, _ = with_side_effects(request.site, request.terms, plans)
+    assert not is_refused(request)
+    assert is_refused(replace(request, plan=combined))
 
 
 def test_refusal_names_the_writer_the_waiver_and_the_twin_command(tmp_path: Path) -> None:
