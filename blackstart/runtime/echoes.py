@@ -41,9 +41,9 @@ _VALUE_NOUN = (
 _DIRECTIVE_NOUN = (
     r"directive|variable|setting|field|section|command|property|attribute|key name"
     r"|configuration (?:option|parameter|item)|for (?:option|parameter|key)|parameter encountered"
+    r"|(?-i:Unknown keyword)|(?<=\): )unrecognized|(?<=' )to"  # keepalived, Squid, MariaDB
 )
-_AMBIGUOUS_NOUN = r"keyword|option|parameter|key|unrecognized|to|for"
-"""What follows these may be a surplus argument, so it counts as a name only with an underscore."""
+"""For most parsers, an unknown "keyword" or "option" may also be a surplus argument."""
 _STATEMENT_NOUN = (
     r">>>|statement|query|processing|quote|attribute name"
     r"|line(?: +\d+(?:\]| in \S+)?| unrecognized)?"
@@ -82,18 +82,18 @@ _INPUT = rf"((?!{_WORDING}|[\"'`(\[<;,])\S.*?)(?=[.,:]? (?:\(|(?:in|at|for|on li
 _UNQUOTED = (
     # Invalid port value (INPUT); invalid directive <INPUT>; set_boolean(INPUT): value is not valid
     rf"(?i)(\b{_NOUN}:? (?!<left |<secret>)[(\[<])(?!\w+ \d+\))(.*)(?=[)\]>])",
-    r"(\w\()(.*)(?=\): value)",
+    r"(\w\()(.{0,200})(?=\): value)",
     # Illegal option INPUT; syntax error at INPUT; ignoring: INPUT
     rf"(?i)(\b(?:{_INVALID})(?: [\w-]+){{0,2}} {_NOUN}:? +)(?!{_NOUN}|name\b|encountered){_INPUT}",
     rf"(?i)(\b(?:syntax error at|near|ignoring:|value:) +)(?!end |token |\w+ \d+\b){_INPUT}",
     # a shell that runs the second word of a value
-    r"(\d: )(?![a-z_.-]+[\d.]{0,4}:)(\S+)(?=: (?:command )?not found)",
+    r"(\d: )(?![a-z_.-]+(?:\d(?:\.\d+)?)?: )(\S+)(?=: (?:command )?not found)",
     # key=INPUT
     rf"((?<![^\s\"'])(?!level=|code=|status=)[\w.\[\]-]+(?:=| = )){_INPUT}",
 )
 """Match what introduces a piece of input, and then that input."""
 _GENERATED_WORD = (
-    r"(?<![^\s(])(?=\S*[a-z])(?=\S*[A-Z])(?=\S*\d[A-Za-z])[^\s/\"'\[(:=]{8,}(?=:?(?:\s|$))"
+    r"(?<!\S)(?=\S*[a-z])(?=\S*[A-Z])(?=\S*\d[A-Za-z])[^\s/\"'\[(:=]{8,}(?=:?(?:\s|$))"
 )
 _STRUCTURED = r'\b(?:msg|message|err|error)(?:="|": ?")'
 _FIELD = r'\b(\w+)(=|": ?)"((?:[^"\\]|\\.)*)"'
@@ -186,8 +186,7 @@ def _reduce(text: str, before: str, after: str = "") -> str:
         or _ends_with(_DIRECTIVE_NOUN, before)
         or re.match(r" (?:directive|section|variable|option|in (?:'\w+' )?section)\b", after)
     )
-    is_key = "_" in text and text.islower() and _ends_with(_AMBIGUOUS_NOUN, before)
-    if (is_directive or is_key) and _is_name(text):
+    if is_directive and _is_name(text):
         return text
     is_statement = is_directive or _ends_with(_STATEMENT_NOUN, before) or re.match(r"\S+=", text)
     return _statement_name(text) if is_statement else LEFT_OUT

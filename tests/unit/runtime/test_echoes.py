@@ -49,7 +49,7 @@ ECHOES = {
 }
 
 
-@pytest.mark.parametrize("password", ["tulips", "Tr0ub4dor-tulips", "a/9+tulips=="])
+@pytest.mark.parametrize("password", ["tulips", "my_tulips", "Tr0ub4dor-tulips", "a/9+tulips=="])
 @pytest.mark.parametrize(("output", "cause"), ECHOES.values(), ids=ECHOES)
 def test_echoed_password_is_removed_and_the_cause_remains(output, cause, password):
     masked = mask_output(output.replace("@@", password))
