@@ -10,9 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.checking import expect, value_of
 from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND, with_shell_comment
-from blackstart.linux.systemd import (
-    quote_units,
-)
+from blackstart.linux.systemd import quote_units
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_units import CUSTOM_UNIT_DIRECTORIES, Unit, mount_unit

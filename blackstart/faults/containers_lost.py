@@ -29,10 +29,7 @@ from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.faults.redeploying import plan_redeployment, run_on_guest
 from blackstart.faults.service import BITE_S, DOCKER_UNITS
 from blackstart.faults.units import first_active_unit, read_invocation_id
-from blackstart.linux.systemd import (
-    parse_blocks,
-    quote_units,
-)
+from blackstart.linux.systemd import parse_blocks, quote_units
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subjects_on
@@ -181,7 +178,7 @@ def find_deployers(jobs: str, project: Redeploy) -> list[str]:
     Raises ``Rejected`` if only cron does that: the drill would fail a host that recovers at boot.
     Also raises it if restarting such a service would upgrade the project or delete its volumes.
     """
-    units, by_cron = [], False
+    units = []
     for unit in parse_blocks(jobs.splitlines()):
         lines = [(key, line) for key, value in unit.items() for line in value.splitlines()]
         directory = unit.get("WorkingDirectory", "").lstrip("!-").rstrip("/")
@@ -189,7 +186,7 @@ def find_deployers(jobs: str, project: Redeploy) -> list[str]:
         if unit.get("UnitFileState") == "enabled" and _deploys(f"{directory} {commands}", project):
             _require_safe_restart(unit["Id"], lines, project)
             units.append(unit["Id"])
-        by_cron = by_cron or any(key == "Cron" and _deploys(job, project) for key, job in lines)
+    by_cron = any(_deploys(job, project) for job in re.findall(r"(?m)^Cron=(.*)", jobs))
     if by_cron and not units:
         raise Rejected(
             f"{project.guest}: only an @reboot job of cron deploys {project.directory}, and this "

@@ -40,9 +40,7 @@ from blackstart.forecast.past_boots import (
     Span,
     Unusual,
 )
-from blackstart.linux.systemd import (
-    parse_blocks,
-)
+from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.guest_ids import guest_id_and_tool
 from blackstart.model.inventory import Inventory

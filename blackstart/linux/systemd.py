@@ -5,6 +5,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Mapping
 
+_REPEATED = ("Exec", "EnvironmentFiles", "Listen", "Paths", "Timers")
+"""The beginnings of the properties that systemctl prints once for each of their values."""
+
 
 def show_arguments(properties: Iterable[str], units: Iterable[str]) -> tuple[str, ...]:
     """Return the command that prints the properties of units, or of patterns such as ``*.path``."""
@@ -14,7 +17,8 @@ def show_arguments(properties: Iterable[str], units: Iterable[str]) -> tuple[str
 def parse_blocks(lines: Iterable[str]) -> list[dict[str, str]]:
     r"""Return the properties of each unit in the output of ``systemctl show``.
 
-    A property that is printed several times, such as ``ExecStart``, has one line for each value.
+    A property with several values, such as ``ExecStart``, has one line for each. For any other
+    property, the last value counts.
 
     >>> parse_blocks(["Id=a.socket", "Listen=80", "Listen=443", "", "Id=b.service"])
     [{'Id': 'a.socket', 'Listen': '80\n443'}, {'Id': 'b.service'}]
@@ -24,7 +28,8 @@ def parse_blocks(lines: Iterable[str]) -> list[dict[str, str]]:
         name, equals, value = line.partition("=")
         if equals:
             block = blocks[-1]
-            block[name] = f"{block[name]}\n{value}" if name in block else value
+            is_further = name in block and name.startswith(_REPEATED)
+            block[name] = f"{block[name]}\n{value}" if is_further else value
         elif not line.strip():
             blocks.append({})
     return [block for block in blocks if block]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from blackstart.linux.mounts import unescape as unescape  # noqa: PLC0414
 from blackstart.model.observed import Record, stored_keys
 
 

@@ -9,9 +9,7 @@ from blackstart.collect.host.state import collect_mounts
 from blackstart.collect.host.subject import Lines
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import LOGIN_S, ShellFile, shell_section
-from blackstart.linux.systemd import (
-    parse_blocks,
-)
+from blackstart.linux.systemd import parse_blocks
 from blackstart.model.facts import Mount, Observed
 from blackstart.model.host_storage import MountedFilesystem
 from blackstart.model.mount_answer import mount_probe_command

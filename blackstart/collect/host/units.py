@@ -10,10 +10,7 @@ from blackstart.collect.host.state import FAILED, parse_failed_units
 from blackstart.collect.host.subject import Files, Reader, Subject
 from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no, program_section
 from blackstart.linux.mounts import NFS_TYPES
-from blackstart.linux.systemd import (
-    listed_units,
-    parse_blocks,
-)
+from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.model.host_boot import EmergencyShell
 from blackstart.model.host_units import ALWAYS_THERE, UNIT_FILES, Unit
 from blackstart.model.observed import Observed, propagate_unknown

@@ -23,10 +23,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import DriverError
-from blackstart.linux.systemd import (
-    listed_units,
-    parse_blocks,
-)
+from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.model.host_units import TRUENAS_MIDDLEWARE_UNIT
 from blackstart.model.incus_guests import (
     CLUSTERED,

@@ -20,10 +20,7 @@ from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.services import Services
-from blackstart.linux.systemd import (
-    parse_blocks,
-    show_arguments,
-)
+from blackstart.linux.systemd import parse_blocks, show_arguments
 
 _COMMAND = re.compile(r"(?m)^\{ path=(.*?) ; argv\[\]=\S*(.*?) ; ignore_errors=(\w+)")
 _CREATED = ("Runtime", "State", "Cache", "Logs", "Configuration", "Root")

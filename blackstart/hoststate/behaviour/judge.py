@@ -24,9 +24,7 @@ from blackstart.hoststate.behaviour.signs import START_S, ServicePair, Sign, Str
 from blackstart.hoststate.behaviour.templates import digest
 from blackstart.hoststate.comparison import Comparison, display_name
 from blackstart.hoststate.model import YOUNG_S
-from blackstart.linux.systemd import (
-    quote_units,
-)
+from blackstart.linux.systemd import quote_units
 
 PART = "behaviour"
 _FINDERS = (

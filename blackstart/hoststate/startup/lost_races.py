@@ -24,9 +24,7 @@ from blackstart.hoststate.startup.ordering import ORDERING, Ordering, parse_orde
 from blackstart.hoststate.startup.symptoms import Suspect, suspects_of
 from blackstart.hoststate.startup.timeline import TIMELINE, Attempt, Timeline, parse_timeline
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
-from blackstart.linux.systemd import (
-    quote_units,
-)
+from blackstart.linux.systemd import quote_units
 from blackstart.model.host_units import mount_unit
 from blackstart.model.races import NAMES, NETWORK, LostRace, Race
 

@@ -7,10 +7,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.linux.systemd import (
-    listed_units,
-    parse_blocks,
-)
+from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.model.boot_graph import reachable_parts
 from blackstart.model.races import NAMES, NETWORK
 

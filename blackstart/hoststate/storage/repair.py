@@ -10,9 +10,7 @@ from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.storage.users import users_of
 from blackstart.hoststate.subject import as_user
-from blackstart.linux.systemd import (
-    quote_units,
-)
+from blackstart.linux.systemd import quote_units
 from blackstart.model.host_units import mount_unit
 
 _SYSTEM_MOUNTS = frozenset({"/", "/usr", "/var", "/var/lib", "/var/log", "/etc"})

@@ -16,9 +16,7 @@ from blackstart.hoststate.storage.repair import remount_command
 from blackstart.hoststate.subject import Category, Output, Subject
 from blackstart.hoststate.subjects.databases import describe_bytes
 from blackstart.linux.mounts import is_remote
-from blackstart.linux.systemd import (
-    quote_units,
-)
+from blackstart.linux.systemd import quote_units
 
 LEAST_FILES = 3
 """Fewer files may be a lock and a socket."""

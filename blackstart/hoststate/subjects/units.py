@@ -35,11 +35,7 @@ from blackstart.hoststate.subject import (
 )
 from blackstart.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
 from blackstart.hoststate.timer_jobs import add_failed_job
-from blackstart.linux.systemd import (
-    listed_units,
-    parse_blocks,
-    quote_units,
-)
+from blackstart.linux.systemd import listed_units, parse_blocks, quote_units
 
 _SH = ShellFile(__file__)
 _PROPERTIES = (

@@ -7,10 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address
 
 from blackstart.hoststate.model import HostState
-from blackstart.linux.systemd import (
-    listed_units,
-    parse_blocks,
-)
+from blackstart.linux.systemd import listed_units, parse_blocks
 from blackstart.twin.blame.decision import (
     Need,
     Ruling,

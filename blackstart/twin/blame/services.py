@@ -16,9 +16,7 @@ from blackstart.drivers import sections
 from blackstart.hoststate.causes import owner_of
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import HostState
-from blackstart.linux.systemd import (
-    parse_blocks,
-)
+from blackstart.linux.systemd import parse_blocks
 from blackstart.twin.blame.lacks import servers_behind, upstream_sockets
 
 SH = sections.ShellFile(__file__)

@@ -9,9 +9,7 @@ from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.model import DeferredJob, Mount, Unit, Units
 from blackstart.hoststate.subjects.units import _Clock, _parse_unit
 from blackstart.linux.mounts import Mount as MountedAt
-from blackstart.linux.systemd import (
-    parse_properties,
-)
+from blackstart.linux.systemd import parse_properties
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import case, lost, table, warning
 

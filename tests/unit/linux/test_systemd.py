@@ -49,3 +49,7 @@ def test_host_script_passes_a_name_with_a_leading_dash_as_an_operand(tmp_path, s
     options, _, operands = (tmp_path / "arguments").read_text().partition(" -- ")
     assert "-dash.service" in operands
     assert "-dash.service" not in options
+
+
+def test_last_value_of_an_ordinary_property_counts():
+    assert systemd.parse_properties(["Type=simple", "Type=oneshot"]) == {"Type": "oneshot"}
