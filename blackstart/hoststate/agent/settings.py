@@ -13,6 +13,7 @@ from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import read_text
 from blackstart.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.hoststate.agent.processes import Process
+from blackstart.linux.mounts import may_hang
 
 MOST_FILES = 4
 MOST_PER_FILE = 4
@@ -43,7 +44,7 @@ def configured_paths(process: Process, disks: Disks) -> dict[str, str]:
         mount = mount_at(path, mounts)
         if mount is None or mount is system:
             return False
-        return bool(mount.is_remote or "fuse" in mount.type or disks.reason_to_spare(mount))
+        return bool(may_hang(mount.type) or disks.reason_to_spare(mount))
 
     def may_read(path: str) -> bool:
         """Return whether a read can neither hang nor wake a disk."""
