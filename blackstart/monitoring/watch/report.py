@@ -66,7 +66,7 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
             it for it in compared.problems if is_critical_failure(it) and it not in announced
         )
         lines += _list_findings("Still open", blockers, with_fix=True)
-    lines += news.schedules
+    lines += (_without_repeated_causes(line, compared) for line in news.schedules)
     lines += _list_findings("Could not check", compared.unproven)
     lines += _list_findings("Fixed", compared.fixed)
     lines += _list_findings("No longer applies", compared.gone)
@@ -93,18 +93,28 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     return Message(verdict, shorten(printable(title), TITLE), "\n".join(body))
 
 
+def _without_repeated_causes(line: str, compared: Comparison) -> str:
+    for finding in (*compared.new[:MAX_ITEMS], *compared.changed[:MAX_ITEMS]):
+        if finding.problem:
+            line = line.replace(finding.problem, "see above")
+    return line
+
+
 def _list_findings(label: str, findings: Iterable[Finding], *, with_fix: bool = False) -> list[str]:
     """Return a line for each finding, critical ones first; those with one cause share a line."""
     by_text: dict[str, Finding] = {}
     for finding in sorted(findings, key=lambda it: it.severity is not Severity.CRITICAL):
         text = finding.because.problem if finding.because else finding.problem
-        if finding.because is None and finding.target not in text:
+        if finding.because is None and finding.target not in text.partition("; on ")[0]:
             text = f"{finding.target}: {text}"
         by_text.setdefault(text, finding)
     lines = []
     for text, finding in list(by_text.items())[:MAX_ITEMS]:
-        lines.append(f"{label}{' (warning)' * (finding.severity is Severity.WARNING)}: {text}")
-        fix = (finding.because.fix if finding.because else "") or finding.fix
+        cause, fix = text, (finding.because.fix if finding.because else "") or finding.fix
+        if not fix:  # a drill's finding ends in its fix, which a long line would lose
+            cause = text.partition(f"; on {finding.target}: ")[0]
+            fix = text.removeprefix(cause).removeprefix("; ")
+        lines.append(f"{label}{' (warning)' * (finding.severity is Severity.WARNING)}: {cause}")
         if with_fix and fix and len(fix) <= LINE and "\n" not in fix:  # never cut a command
             lines.append(f"  fix: {fix}")
         lines += [f"  {it}" for it in finding.notes if with_fix and f"  {it}" not in lines]

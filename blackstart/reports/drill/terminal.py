@@ -431,8 +431,10 @@ class Headlines:
             )
         if phase in self._phases:
             text = self._phases[phase].format(detail)
-            self.status(text)
             self._write_timed(text)
+            if phase == "inject" and self._phases is REBOOT_PHASES:
+                text = f"waiting for {detail.partition(' ')[2]} to go down and start again"
+            self.status(text)
 
     def phase_end(self, phase: str, detail: str) -> None:
         """Write a line if a phase was interrupted; the result explains a refusal by the guards."""

@@ -353,6 +353,17 @@ def test_nightly_watch_reports_a_broken_inventory_to_the_last_known_notification
         site.night()
 
 
+def test_cause_that_also_blocks_a_schedule_is_sent_once_with_its_whole_fix(site, monkeypatch):
+    lost = finding("units", "nas", problem=f"notes failed: {'log ' * 90}; on nas: restart notes")
+    lines = [f"  blockers: finding 0123abcd: {lost.problem}"]
+    monkeypatch.setattr(run, "track_schedules", lambda *_: ((), lines))
+    options = RunOptions(site.file)
+    site.findings = [lost]
+    body = run_watch(options, site.fingerprints).notification.body
+    assert body.count("notes failed") == 1
+    assert "  fix: on nas: restart notes\n  blockers: finding 0123abcd: see above" in body
+
+
 def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(site, monkeypatch):
     units = site.file.parent
     for name, inventory in (("monthly", site.file), ("other", units / "other.yaml")):

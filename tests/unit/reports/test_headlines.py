@@ -91,6 +91,14 @@ def test_restore_test_progress_messages_describe_restoring_instead_of_fault_inje
     assert said[-1].endswith("injecting the fault: reboot pve1")
 
 
+def test_progress_during_a_slow_shutdown_names_the_host_that_is_awaited() -> None:
+    statuses: list[str] = []
+    shown = Headlines(Clock(), print, status=statuses.append)
+    shown.phase_begin("guard", "reboot pve1")
+    shown.phase_begin("inject", "reboot pve1")
+    assert statuses[-1] == "waiting for pve1 to go down and start again"
+
+
 @pytest.mark.parametrize(("story", "word"), [(told.PASSED, "PASS"), (told.FAILED, "FAIL")])
 def test_final_drill_output_has_the_verdict_and_the_failures(
     tmp_path: Path, story: Story, word: str
