@@ -57,6 +57,7 @@ from blackstart.faults.restore.judge import (
     require_still_running,
     side_effects,
 )
+from blackstart.faults.restore.stopped import suspend_restart_policies
 from blackstart.invariants.base import DrillEvidence, Invariant
 from blackstart.model import service_outages
 from blackstart.model.facts import SiteFacts
@@ -143,6 +144,7 @@ class Run:
             self._began_wall = self._clock.wall()
             self._log.write("fault.injecting", **named)
             self._injecting = True
+            suspend_restart_policies(self._site, plan)
             fault.inject(self._site, plan)
             self._log.write("fault.injected", **named)
             self._automounts.mark_down()

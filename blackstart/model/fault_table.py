@@ -162,6 +162,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         module="blackstart.faults.service_target",
         steps=(
             "blackstart.faults.restore.steps:RestoreService",
+            "blackstart.faults.restore.stopped:ResumeRestartPolicy",
             "blackstart.faults.container_steps:RestoreContainer",
         ),
         parameters=(UNITS,),

@@ -35,7 +35,8 @@ START_BOUND_S = 2400
 """The timeout for starting a guest. Proxmox VE allows a second per GiB of memory, and four with
 passthrough devices (qemu-server, ``config_aware_timeout``): 34 minutes for 512 GiB.
 """
-ENGINE_RUNS = "systemctl is-active --quiet docker.service snap.docker.dockerd.service"
+ENGINE_UNITS = "docker.service snap.docker.dockerd.service"
+ENGINE_RUNS = f"systemctl is-active --quiet {ENGINE_UNITS}"
 
 
 def unit_argument(unit: str) -> str:

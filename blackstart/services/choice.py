@@ -10,7 +10,7 @@ from blackstart.model.fault_parameters import ALL
 from blackstart.model.fault_table import kind_of
 from blackstart.model.service_target import ServiceTarget
 from blackstart.services import names
-from blackstart.services.effects import JOB, REMOVED, taken_along, why_not_restorable
+from blackstart.services.effects import JOB, REMOVED, stopped_wants, taken_along, why_not_restorable
 from blackstart.services.model import HostServices, Service, key_of
 from blackstart.services.protected import (
     holds_containers,
@@ -161,6 +161,8 @@ def why_omitted(
     for other in taken_along(services, service, worst_case=True):
         label = _why_spared(services, other, fault)
         reasons[f"takes down {other.short_name}: {label}"] = label is not None
+    for name in stopped_wants(services, (service, *taken_along(services, service))):
+        reasons[f"would start the stopped {name}"] = True
     return next((reason for reason, applies in reasons.items() if applies), None)
 
 

@@ -34,7 +34,7 @@ _ACTIONS = ("FailureAction", "SuccessAction", "StartLimitAction")
 _PROPERTIES = (
     *("Id", "Names", "ActiveState", "Type", "MainPID", "ControlGroup", "Transient", "Restart"),
     *("TriggeredBy", "RefuseManualStop", "RefuseManualStart", "UnitFileState"),
-    *("WantedBy", "ExecStop", "DropInPaths"),
+    *("WantedBy", "ExecStop", "DropInPaths", "Wants", "ConditionResult"),
     *_DEPENDENTS,
     *_ACTIONS,
 )
@@ -185,6 +185,9 @@ def _unit(properties: Mapping[str, str]) -> Service:
         aliases=names("Names"),
         dependents=names(*_DEPENDENTS),
         triggers=triggers,
+        wants=tuple(name for name in names("Wants") if name.endswith(".service")),
+        was_stopped=names("ActiveState", "ConditionResult") == ("inactive", "yes")
+        and not (is_oneshot or has_socket or is_bus_activated),
         has_main_process=properties.get("MainPID", "0") != "0",
         is_oneshot=is_oneshot,
         is_job=is_oneshot and not stands_for_service,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from blackstart.model.service_target import service_key
 from blackstart.services import names
@@ -45,6 +45,12 @@ def _has_known_containers(services: HostServices, unit: Service) -> bool:
 
 def _needs_engine(service: Service) -> bool:
     return service.manager == "docker" or "kubelet" in service.programs
+
+
+def stopped_wants(services: HostServices, restarted: Iterable[Service]) -> list[str]:
+    """Return the stopped units that systemd would start together with these services."""
+    wanted = {name for service in restarted for name in service.wants}
+    return [key for key, unit in services.by_key.items() if key in wanted and unit.was_stopped]
 
 
 def why_not_restorable(services: HostServices, service: Service) -> str | None:

@@ -26,6 +26,8 @@ class Service:
         carries_login: Whether it relays a connection to the host's ssh server.
         dependents: The keys of the services that go down with it.
         triggers: The sockets, timers and paths that start it.
+        wants: The units that systemd starts with it.
+        was_stopped: Whether it is a daemon that has run in this boot, and is inactive now.
         ends_host: Whether systemd reboots or powers off the host when the unit ends.
         is_temporary: Whether it disappears when it stops.
         controller: The cluster manager that decides where it runs, such as Pacemaker or Swarm.
@@ -46,6 +48,8 @@ class Service:
     carries_login: bool = False
     dependents: tuple[str, ...] = ()
     triggers: tuple[str, ...] = ()
+    wants: tuple[str, ...] = ()
+    was_stopped: bool = False
     has_main_process: bool = True
     is_oneshot: bool = False
     is_temporary: bool = False

@@ -15,13 +15,14 @@ from blackstart.faults.oom_restart import RestartKilled
 from blackstart.faults.oom_victims import StartKilled, Workloads
 from blackstart.faults.restore.roles import find_role_conflict, read_roles
 from blackstart.faults.restore.steps import RestoreService
+from blackstart.faults.restore.stopped import plan_suspensions
 from blackstart.faults.service_reference import ServiceReference
 from blackstart.faults.unit_steps import StartMainProcess
 from blackstart.model.service_target import service_key
 from blackstart.model.steps import Undo
-from blackstart.model.undo import StartUnit
+from blackstart.model.undo import ENGINE_UNITS, StartUnit
 from blackstart.services.collect import read_services
-from blackstart.services.effects import taken_along, why_not_restorable
+from blackstart.services.effects import stopped_wants, taken_along, why_not_restorable
 from blackstart.services.model import HostServices, Service, key_of
 
 
@@ -58,9 +59,18 @@ def with_side_effects(site: Site, plan: FaultPlan) -> FaultPlan:
     ]
     if plan.reversibility is Reversibility.REVERSIBLE:
         _require_readable_standbys(site, plan.target, steps)
-    undo = (*(step for step in plan.undo if step not in planned.values()), *steps)
+    restarts_engine = any(service.key in ENGINE_UNITS.split() for service in requirements)
+    suspensions = plan_suspensions(site, plan.target) if restarts_engine else []
+    undo = (*(step for step in plan.undo if step not in planned.values()), *steps, *suspensions)
     labels = (_reference(service).label for service in requirements)
     notices = [*plan.parameters.get("notices", ()), *_describe_limits(steps, obstacles)]
+    if stopped := ", ".join(step.name for step in suspensions):
+        notices.append(
+            f"a restart of Docker would start these stopped containers: {stopped}; the drill "
+            "suspends their restart policies until its undo"
+        )
+    if wanted := ", ".join(stopped_wants(services, requirements)):
+        notices.append(f"systemd will also start these stopped units, which are wanted: {wanted}")
     return replace(
         plan,
         blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *labels))),

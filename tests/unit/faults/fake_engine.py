@@ -34,6 +34,10 @@ esac""",
     "docker": """
 [ -e up/docker.service ] || echo docker.service >>starts
 case "$*" in
+*status=exited*) [ ! -e policy ] || echo 0123456789ab ;;
+*ExitCode*) echo "$name /old 137 3 $(cat policy)" ;;
+update*) echo "$3" >policy ;;
+*0123456789ab) cat policy ;;
 *json*) echo '["1", "running", "t0", "no", false, null]' ;;
 *State.Status*) if [ -e "up/$name" ]; then echo running; else echo exited; fi ;;
 *State.Pid*) echo "$name" ;;

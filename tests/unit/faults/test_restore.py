@@ -18,6 +18,7 @@ from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.faults.restore.judge import prove_side_effects_ended, require_still_running
 from blackstart.faults.restore.plan import undo_for_any_victim
 from blackstart.faults.restore.status import reset_attempts
+from blackstart.faults.restore.stopped import suspend_restart_policies
 from blackstart.model.cluster import Cluster, Health, Member, Resource, View
 from tests.unit.services.stock_host import Host
 
@@ -124,6 +125,25 @@ def test_deadman_leaves_alone_what_the_owner_stops_while_a_fault_is_open(host):
     host.stop("web")
     host.run_deadman(plan)
     assert "web" not in host.starts
+
+
+@pytest.mark.parametrize(
+    ("before", "during", "after"),
+    [("always", "no", "always"), ("on-failure", "no", "on-failure:3"), ("unless-stopped",) * 3],
+)
+def test_stopped_container_has_no_restart_policy_while_docker_starts(host, before, during, after):
+    policy = host.root / "policy"
+    policy.write_text(before)
+    plan = stored_plan(host, restart_unit(DOCKER))
+    suspend_restart_policies(
+        host.site, replace(plan, deadman=SimpleNamespace(host="box", guarding=str))
+    )
+    host.stop("docker.service", error="not yet")
+    assert not host.run_deadman(plan)
+    assert policy.read_text().strip() == during
+    (host.root / "broken/docker.service").unlink()
+    assert [host.run_deadman(plan) for _ in range(2)] == [False, True]
+    assert policy.read_text().strip() == after
 
 
 def test_undo_leaves_a_unit_to_pacemaker(host):

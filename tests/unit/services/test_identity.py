@@ -97,6 +97,13 @@ def test_all_omits_an_engine_whose_restart_would_delete_a_container():
     assert omitted(host)["docker"] == "takes down demo: removed when it stops"
 
 
+@pytest.mark.parametrize(("kind", "expected"), [("simple", []), ("oneshot", ["app"])])
+def test_all_omits_a_unit_that_would_start_a_stopped_daemon(kind, expected):
+    host = Host().unit("app", "app", Wants="helper.service")
+    host.unit("helper", ActiveState="inactive", ConditionResult="yes", Type=kind)
+    assert chosen(host) == expected
+
+
 def test_all_does_not_kill_the_writer_of_a_database_file():
     assert chosen(Host().unit("notes", "node", "/srv/x.sqlitedb"), "service-kill") == []
 
