@@ -38,7 +38,8 @@ def lost_paths(finding: Deficiency, before: HostState, after: HostState | None) 
     """Return the paths of a finding's losses. One without an item covers all of its drill."""
     if finding.details.paths or after is None:
         return {*finding.details.paths}
-    return {path_of(finding.target, problem) for problem in compare(before, after).lost}
+    changes = compare(before, after)
+    return {path_of(finding.target, problem) for problem in (*changes.lost, *changes.pending)}
 
 
 def concerns_any(problems: Iterable[Problem], host: str, paths: set[str]) -> bool:

@@ -27,6 +27,7 @@ from blackstart.monitoring import publish
 from blackstart.plugin import known_state
 from blackstart.probes.base import ProbeResult
 from blackstart.reports.drill.summary import write_summary
+from blackstart.reports.findings.book import load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.directories import DRILLS
 from blackstart.safety.guards.blockers import NoKnownBlocker
@@ -154,11 +155,8 @@ class DrilledHome(Home):
 
     def states(self):
         """Return the state of each finding of a drill, by its unit or else its target."""
-        return {
-            own["item"].rpartition("/")[2] or own["target"]: own["state"]
-            for own in self.findings()
-            if own["source"] != "verify"
-        }
+        findings = load_current_findings(DRILLS, "rack", load(self.file)).findings
+        return {own.subject: own.state for own in findings if own.source != "verify"}
 
     def run_as_printed(self, start, output):
         """Run the first printed command that begins with these words."""
