@@ -79,13 +79,17 @@ _CHECK_NAMES = {
 _OTHER_SUBJECTS = "other_subjects_survive_the_upgrade"
 _FORMERLY_OTHER = re.compile(r"hosts/[^/]+/(admins|engines)(/|$)")
 """Matches the paths of the losses that versions before 0.4.0 reported under that check."""
-_STORED_PATH = re.compile(r"if it is intended, add to `tolerate:` the path '(.+)'")
-"""The line of evidence in which earlier versions stored ``Finding.path``."""
+_STORED_PATH = re.compile(r"if it is intended, add to `tolerate:` the paths? '(.+?)'(?:, '.+')?")
 _IDENTIFIER = re.compile(
     r"(?<![\w@/\\.-])(?:"
     r"[\w@\\.:-]+\.(?:service|timer|socket|mount|path)(?![\w/-]|\.\w)"
     r"|/[\w@/\\.:-]*\w|(?<=container )[\w.-]*\w)"
 )
+
+
+def path_in_evidence(lines: Iterable[str]) -> str:
+    """Return a loss's path from its evidence, which is where journals and old findings have it."""
+    return next((match[1] for line in lines if (match := _STORED_PATH.fullmatch(line))), "")
 
 
 def _identifiers(text: str) -> list[str]:
@@ -142,9 +146,8 @@ class Finding(Record):
             return data
         derived: dict[str, Any] = {"origin": Origin.from_check_name(str(data.get("check")))}
         evidence = data.get("evidence")
-        for line in evidence if isinstance(evidence, list) else ():
-            if match := _STORED_PATH.fullmatch(str(line)):
-                derived |= {"path": match[1], "services": _identifiers(str(data.get("problem")))}
+        if isinstance(evidence, list) and (path := path_in_evidence(map(str, evidence))):
+            derived |= {"path": path, "services": _identifiers(str(data.get("problem")))}
         return derived | data
 
     @property

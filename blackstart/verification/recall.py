@@ -62,7 +62,7 @@ def with_open_failures(
 def repair_step(findings: Sequence[Deficiency]) -> str:
     """Return the one command that marks these findings of drills as repaired."""
     ids = " ".join(finding.id for finding in findings)
-    causes = "the cause is" if len(findings) == 1 else f"all {len(findings)} causes are"
+    causes = "the cause is" if len(findings) == 1 else f"the {len(findings)} causes are"
     return f"once {causes} repaired: {blackstart_command(f'findings repaired {ids}')}"
 
 

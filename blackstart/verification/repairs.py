@@ -34,6 +34,17 @@ def is_cause_gone(loss: Problem, before: HostState, after: HostState, now: HostS
     return False
 
 
+def has_gained_restart_policy(name: str, before: HostState, now: HostState) -> bool:
+    """Return whether Docker did not start a container together with itself, and does now."""
+    policies = [
+        container.restart in _RESTARTED_AT_BOOT
+        for state in (before, now)
+        for container in (state.containers.value or {}).values()
+        if container.name == name
+    ]
+    return policies == [False, True]
+
+
 def _is_unit_repaired(
     name: str, before: Units | None, after: Units | None, now: Units | None
 ) -> bool:

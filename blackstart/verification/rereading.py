@@ -16,13 +16,15 @@ from blackstart.hoststate.read import READ_S, StateReader
 from blackstart.hoststate.tolerances import path_of
 from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.observed import Observed
+from blackstart.model.reasons import Reason
 from blackstart.model.subjects import AT_ONCE, subjects_of
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.runner import ProbeRunner
 from blackstart.reports.findings.deficiency import VERIFY, Deficiency
 from blackstart.reports.findings.drill_losses import concerns_any, lost_paths, stored_states
+from blackstart.verification.evidence import running_items
 from blackstart.verification.observation import ItemReading
-from blackstart.verification.repairs import is_cause_gone
+from blackstart.verification.repairs import has_gained_restart_policy, is_cause_gone
 
 _PROBED = {
     "services-answer": "service",
@@ -47,7 +49,7 @@ def read_items(site: Site, drills: Path, findings: Sequence[Deficiency]) -> dict
     readers = {**site.state_readers, **(site.guest_readers or {})}
     by_host: dict[str, list[Deficiency]] = {}
     for finding in findings:
-        if finding.claim == CAME_BACK and finding.target in readers:
+        if (finding.item or finding.claim == CAME_BACK) and finding.target in readers:
             by_host.setdefault(finding.target, []).append(finding)
     reads = {
         host: partial(_read_host, readers[host], rules_for(site.inventory, host), drills, own)
@@ -80,6 +82,8 @@ def judge_item(
     finding: Deficiency, before: HostState, after: HostState | None, now: HostState, rules: Rules
 ) -> ItemReading | None:
     """Return what a host's present state shows about a loss, or ``None`` if it shows nothing."""
+    if finding.claim == Reason.NOT_HEALED:
+        return _judge_side_effect(finding.item, before, now)
     host, paths = finding.target, lost_paths(finding, before, after)
     changes = compare(before, now, rules)
     if Comparison(before, now).booting:
@@ -94,6 +98,17 @@ def judge_item(
         for loss in compare(before, after, rules).lost
     )
     return ItemReading(works=works, is_cause_gone=is_repaired)
+
+
+def _judge_side_effect(path: str, before: HostState, now: HostState) -> ItemReading | None:
+    """Judge a service that went down with a fault's target, and did not return with it."""
+    *_, part, name = path.split("/", 3)
+    if not getattr(now, part).known:
+        return None
+    return ItemReading(
+        works=name in {*running_items(now), *(now.podman.value or ())},
+        is_cause_gone=part == "containers" and has_gained_restart_policy(name, before, now),
+    )
 
 
 def _probe_items(site: Site, findings: Sequence[Deficiency]) -> dict[str, ItemReading]:

@@ -22,8 +22,7 @@ from blackstart.model.observed import Record
 from blackstart.model.races import Race
 from blackstart.model.reasons import Reason
 from blackstart.model.strength import Strength
-from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.reports.drill.summary import Summary
+from blackstart.model.verdict import Verdict, worst
 from blackstart.suites.judge import NAME as SUITE
 
 VERIFY = "verify"
@@ -180,8 +179,11 @@ class Deficiency(Record):
         return "; ".join(filter(None, (f"{self.subject} works now, but {doubt}", found, self.fix)))
 
     def describe(self, now: datetime) -> str:
-        """Return the present problem with the age of that knowledge."""
-        return f"{self.present_problem} (last read {format_age(self.checked or self.seen, now)})"
+        """Return the present problem with the age of that knowledge; a fix stays at the end."""
+        present = self.present_problem
+        text = present.removesuffix(f"; {self.fix}")
+        age = format_age(self.checked or self.seen, now)
+        return f"{text} (last read {age}){present.removeprefix(text)}"
 
     def with_details(self, **changes: object) -> Deficiency:
         """Return this finding with some of its details replaced."""
@@ -402,10 +404,6 @@ def _continued(earlier: Deficiency, failure: Deficiency) -> Deficiency:
     return failure.model_copy(update=update).with_details(retest_failed=retest_failed)
 
 
-RENUMBERED = frozenset({"boot-order-as-predicted"})
-"""Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
-
-
 def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = True) -> Run:
     """Convert the findings of ``verify`` to a ``Run``; ``whole`` means that all checks ran.
 
@@ -432,8 +430,3 @@ def _combine_results(results: Sequence[Finding]) -> Said:
             Verdict.UNPROVEN if it.not_applicable and it.evidence else it.verdict for it in results
         )
     )
-
-
-def finding_target(summary: Summary, item: Judgement) -> str:
-    """Return the target under which a drill's judgement is tracked as a finding."""
-    return summary.site if item.name in RENUMBERED else item.target

@@ -15,6 +15,7 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.tolerances import path_of
 from blackstart.invariants.came_back import NAME
+from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import Deficiency, Run
@@ -81,11 +82,11 @@ def with_lost_services(drills: Path, finding: Deficiency) -> Deficiency:
 
 def ran_without_item(drills: Path, finding: Deficiency, run: Run) -> bool:
     """Return whether a finding's item was down before a drill, or after it for another reason."""
+    was_read = finding.checked and run.began and run.began <= finding.checked <= run.at
+    if was_read and finding.claim in (NAME, Reason.NOT_HEALED) and not finding.details.works:
+        return True
     if finding.claim != NAME:
         return False
-    was_read = finding.checked and run.began and run.began <= finding.checked <= run.at
-    if was_read and not finding.details.works:
-        return True
     before, after = stored_states(drills, run.name, finding.target)
     has_other_loss = run.said[NAME, finding.target].verdict is Verdict.FAIL
     states = (before, after if has_other_loss else None)

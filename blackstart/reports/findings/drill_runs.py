@@ -12,9 +12,10 @@ from itertools import dropwhile, filterfalse, islice, takewhile
 from pathlib import Path
 
 from blackstart.errors import JournalError
-from blackstart.faults.base import PLAN
+from blackstart.faults.base import AFFECTED, PLAN
 from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model import strength
+from blackstart.model.finding import path_in_evidence
 from blackstart.model.inventory import Inventory
 from blackstart.model.questions import repeats_comparison
 from blackstart.model.reasons import Reason
@@ -28,7 +29,6 @@ from blackstart.reports.findings.deficiency import (
     Details,
     Run,
     Said,
-    finding_target,
     id_of,
 )
 from blackstart.safety import journal
@@ -37,10 +37,13 @@ from blackstart.suites.judge import NAME as SUITE
 
 REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
 """The command that runs each scenario which is not a drill."""
-_PATH = re.compile(r"if it is intended, add to `tolerate:` the path '(.+)'")
 _FIX = re.compile(r"; (on (?:a server|[\w.-]+): .+)", re.DOTALL)
-"""A journal has a loss's path only in its evidence, and its fix at the end of its reason."""
-_DISPLAY_PARAMETERS = ("notices", "foretold", strength.KEY)
+"""A journal has a loss's fix only at the end of its reason."""
+_INCIDENTAL = ("notices", "foretold", AFFECTED, strength.KEY)
+"""The parameters of a plan that do not make it another fault."""
+_RENUMBERED = frozenset({"boot-order-as-predicted"})
+"""Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
+_PARTS = {"": "units", "container": "containers"}
 
 
 def runs_of_drills(
@@ -89,7 +92,7 @@ def finding_ids(summary: Summary) -> tuple[str, ...]:
     """Return IDs that the ``findings`` commands accept for the failures of a drill."""
     failures = filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))
     ids = (
-        id_of((_source(summary), failure.name, finding_target(summary, failure)), _path(failure))
+        id_of((_source(summary), failure.name, _target(summary, failure)), _path(failure))
         for failure in failures
     )
     return tuple(dict.fromkeys(ids))
@@ -110,7 +113,7 @@ def run_of_drill(summary: Summary, directory: Path, inventory: Inventory | None 
     """
     grouped: dict[tuple[str, str], list[Judgement]] = {}
     for judgement in filterfalse(repeats_comparison, summary.invariants):
-        key = judgement.name, finding_target(summary, judgement)
+        key = judgement.name, _target(summary, judgement)
         grouped.setdefault(key, []).append(judgement)
     plan = _plan_digest(summary, directory)
     details = details_of_drill(summary).model_copy(update={"plan": plan})
@@ -150,9 +153,19 @@ def _cause(summary: Summary, path: str, failures: Sequence[Judgement], details: 
     return Said(Verdict.FAIL, problem, details=details, fix=fix[1] if fix else "")
 
 
+def _target(summary: Summary, judgement: Judgement) -> str:
+    return summary.site if judgement.name in _RENUMBERED else judgement.target
+
+
 def _path(judgement: Judgement) -> str:
-    lines = judgement.evidence if judgement.name in (CAME_BACK, Reason.FIRST_BOOT) else ()
-    return next((match[1] for line in lines if (match := _PATH.fullmatch(line))), "")
+    """Return the path of a lost item, or of a service that did not return with a fault's target."""
+    if judgement.name in (CAME_BACK, Reason.FIRST_BOOT):
+        return path_in_evidence(judgement.evidence)
+    label, _, key = "".join(judgement.evidence[:1]).partition(": ")
+    if (judgement.name, label) != (Reason.NOT_HEALED, AFFECTED):
+        return ""
+    engine, _, name = key.rpartition(" ")
+    return f"hosts/{judgement.target}/{_PARTS.get(engine, engine)}/{name}"
 
 
 def _consequences(summary: Summary, path: str) -> Iterator[str]:
@@ -187,7 +200,7 @@ def _plan_digest(summary: Summary, directory: Path) -> str:
         (
             (plan.fault, plan.target, sorted(plan.stopped_units)),
             (plan.planned_downtime_s, plan.extra_downtime_s),
-            {key: own for key, own in plan.parameters.items() if key not in _DISPLAY_PARAMETERS},
+            {key: own for key, own in plan.parameters.items() if key not in _INCIDENTAL},
         )
         for plan in plans
     ]

@@ -116,7 +116,7 @@ def test_drill_fails_at_the_end_of_the_budget_and_only_the_suite_closes_its_find
         return load_current_findings(harness.drills, harness.site.inventory.site).open_findings
 
     (finding,) = open_findings()
-    again = recall._notes(finding, harness.site.inventory, datetime.now(UTC), "")[0]
+    again = recall.next_steps(finding, harness.site.inventory, datetime.now(UTC), "")[0]
     assert again.endswith(f"-k test_reboot --testinfra={tmp_path}/test_app.py")
     run_drill(name="two", suites=())
     assert [it.target for it in open_findings()] == [TEST]

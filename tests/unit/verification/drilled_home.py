@@ -17,6 +17,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.cli.report import read_report_status
 from blackstart.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.invariants.came_back import HostRecord, judge_host
 from blackstart.loader.inventory import load
@@ -26,6 +27,8 @@ from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.monitoring import publish
 from blackstart.plugin import known_state
 from blackstart.probes.base import ProbeResult
+from blackstart.reports.drill.contents import load_report_contents
+from blackstart.reports.drill.overview import headlines
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import load_current_findings
 from blackstart.reports.history.record import history
@@ -110,6 +113,7 @@ class DrilledHome(Home):
         journal = Journal(directory, Calendar)
         subjects = [subject.model_dump() for subject in subjects_of(inventory)]
         about = {"scenario": scenario, "site": inventory.site, "subjects": subjects}
+        about["inventory"] = str(self.file)
         journal.write("drill.begin", **about, targets=["nas"], fault=fault, budget_s=300.0)
         record.reread(self.site(inventory))
         states, ran = {"before": self.state()}, set(self.running)
@@ -150,6 +154,12 @@ class DrilledHome(Home):
         past = history(inventory, DRILLS, Calendar.now(UTC).date())
         return publish.read_status(inventory, past, DRILLS)
 
+    def report_headline(self):
+        contents = load_report_contents(
+            self.path / "results", DRILLS, read_status=read_report_status
+        )
+        return headlines(contents)[0]
+
     def findings(self):
         return json.loads(self.run("findings list --json -").stdout)["findings"]
 
@@ -172,7 +182,7 @@ def _plan(fault):
 
 @contextmanager
 def drilled_home(path):
-    for command in ("findings", "verify", "verify_reboot", "report"):
+    for command in ("findings", "verify", "verify_reboot"):
         import_module(f"blackstart.cli.{command}")
     with pytest.MonkeyPatch.context() as patch:
         Calendar.present = datetime(2031, 1, 1, tzinfo=UTC)

@@ -58,7 +58,9 @@ def reading(*parts, boots="122", **changes):
         for boot, own in zip(boots, parts, strict=True)
     )
     (path,) = (path_of("nas", loss) for loss in compare(before, after).lost)
-    finding = Deficiency.model_construct(target="nas", item=path).with_details(paths=(path,))
+    finding = Deficiency.model_construct(claim="came-back", target="nas", item=path).with_details(
+        paths=(path,)
+    )
     result = judge_item(finding, before, after, now.model_copy(update=changes), Rules())
     return result and (result.works, result.is_cause_gone)
 
@@ -121,3 +123,29 @@ def test_declared_service_on_a_lost_port_is_part_of_that_finding(tmp_path, port,
     findings = load_current_findings(site.drills, "home", inventory).open_findings
     ids = {name for finding in findings for name in (finding.id, *finding.aliases)}
     assert (len(findings), ids) == (count, {*finding_ids(stored_summary(site.drills / drill))})
+
+
+def test_loss_with_a_dependent_unit_is_tracked_under_its_own_path(tmp_path):
+    site = StoredSite(tmp_path / "drills")
+    site.states["app"]["units"]["value"]["units"]["shop.service"]["requires"] = ["ledger.service"]
+    site.nas_outage(20, change=failing("ledger", "shop"))
+    (finding,) = load_current_findings(site.drills, "home").findings
+    assert (finding.subject, finding.details.services) == (
+        "ledger.service",
+        ("ledger.service", "shop.service"),
+    )
+
+
+def test_each_side_effect_of_a_service_fault_is_a_finding_that_is_read_again(tmp_path):
+    site = StoredSite(tmp_path / "drills")
+    failed = {"name": "healed", "target": "app", "verdict": Verdict.FAIL, "reason": "stayed down"}
+    effects = (
+        Judgement(**failed, evidence=(f"affected: {key}",))
+        for key in ("container web", "a.service")
+    )
+    site.break_service("service-restart", "docker", extra=tuple(effects))
+    before, now = state(**NO_POLICY[0]), state(**container("running", "always"), **service(DOWN))
+    findings = load_current_findings(site.drills, "home").findings
+    readings = (judge_item(finding, before, None, now, Rules()) for finding in findings)
+    assert [(own.works, own.is_cause_gone) for own in readings] == [(True, True), (False, False)]
+    assert not judge_item(findings[0], now, None, now, Rules()).is_cause_gone

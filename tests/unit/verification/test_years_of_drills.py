@@ -168,6 +168,8 @@ class ScheduledSite(RuleBasedStateMachine):
         assert home.run("findings list").stdout.startswith("CRITICAL") == is_blocked
         is_flaky = any(line.flaky for line in status.history.lines)
         assert (page == "no-go") == home.needs_attention() == (is_blocked or is_flaky)
+        report = home.report_headline()
+        assert (report.verdict, report.word) == (status.headline.verdict, status.headline.word)
         assert is_blocked or not self.unrepaired
         Calendar.advance(days=14)
 
