@@ -53,9 +53,15 @@ def messages(  # noqa: PLR0913 - one parameter per source of results
     today: date,
     *,
     watch: WatchState | None = None,
+    standing: History | None = None,
 ) -> Mapping[str, Payload]:
-    """Return the payloads by topic: the discovery messages first, then the state."""
+    """Return the payloads by topic: the discovery messages first, then the state.
+
+    ``standing`` has the drills that still count for the site's status; by default, all do.
+    """
     state = _state_payload(inventory, history, book, decided, today)
+    if any(line.slower or line.flaky for line in (standing or history).lines):
+        state["problem"] = "ON"
     state |= dict.fromkeys(WATCH_ENTITIES)  # they remain in Home Assistant after watch disable
     entities = dict(ENTITIES)
     if history.twins:
@@ -105,8 +111,7 @@ def _state_payload(
     twin = max(
         (line.newest_drill for line in history.twins), key=lambda it: it.started, default=None
     )
-    has_problem = late > 0 or no_go or any(it.slower or it.flaky for it in history.lines)
-    has_problem |= bool(open_critical_findings(book, inventory, today))
+    has_problem = late > 0 or no_go or bool(open_critical_findings(book, inventory, today))
     return {
         "problem": "ON" if has_problem else "OFF",
         "drill": last.verdict.value if last else None,

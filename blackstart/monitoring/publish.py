@@ -186,7 +186,8 @@ def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None
 def render_mqtt_messages(inventory: Inventory, drills: Path) -> Mapping[str, Payload]:
     """Return the payloads for Home Assistant, by topic."""
     results, watch = _load_results(inventory, drills)
-    return messages(*results, watch=watch)
+    standing = read_status(inventory, results[1], drills).standing
+    return messages(*results, watch=watch, standing=standing)
 
 
 def _load_results(

@@ -216,6 +216,7 @@ def test_only_a_recurring_failure_without_an_identified_cause_is_flaky(home, cau
         home.repair(NGINX)
         if refusal := home.refusal():
             home.run_as_printed("findings repaired", refusal)
+        assert (home.views()["page"], home.needs_attention()) == ("go", False)
         home.drill()
     status = home.status()
     (line,) = status.history.lines

@@ -166,7 +166,7 @@ class ScheduledSite(RuleBasedStateMachine):
         page, is_blocked = views.pop("page"), any(finding.blocks for finding in still_open)
         assert set(views.values()) == {"no-go" if is_blocked else "go"}, views
         assert home.run("findings list").stdout.startswith("CRITICAL") == is_blocked
-        is_flaky = any(line.flaky for line in status.history.lines)
+        is_flaky = any(line.flaky for line in status.standing.lines)
         assert (page == "no-go") == home.needs_attention() == (is_blocked or is_flaky)
         report = home.report_headline()
         assert (report.verdict, report.word) == (status.headline.verdict, status.headline.word)
