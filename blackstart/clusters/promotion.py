@@ -26,7 +26,7 @@ def exclusive_roles(
         running = [
             (machine, name)
             for machine, view in views.items()
-            for name in view.software
+            for name in _software_of(view)
             if name in supported
         ]
         managers = {*cluster.failover_managers, *(name for _, name in running)}
@@ -44,6 +44,14 @@ def exclusive_roles(
             if _may_be_primary(cluster, member)
         )
     return roles
+
+
+def _software_of(view: View) -> Iterator[str]:
+    """Yield a machine's cluster software, including managers that form a cluster of their own."""
+    yield from view.software
+    for report in view.clusters:
+        if not report.resources:
+            yield from report.failover_managers
 
 
 def _may_be_primary(cluster: Cluster, member: Member) -> bool:

@@ -97,22 +97,20 @@ def _count_keys(output: Output, info: Mapping[str, str]) -> int | None:
 
 def _report_unsaved(server: Server, detail: str) -> None:
     """Record the hazard. Sentinels do not remove it: a primary can restart before they notice."""
+    persist = "CONFIG REWRITE"
+    if "container" in server.output:
+        persist = "keep its data directory in a volume, and add `--appendonly yes` to its command"
     server.details |= {
         "hazard": "is a primary that saves nothing, so it would restart empty and erase the "
         f"keys of its replicas ({detail})",
-        "hazard_fix": "in redis-cli, run CONFIG SET appendonly yes, and then "
-        + (
-            "add `--appendonly yes` to the container's command"
-            if "container" in server.output
-            else "CONFIG REWRITE"
-        ),
+        "hazard_fix": f"in redis-cli, run CONFIG SET appendonly yes, and then {persist}",
     }
 
 
 def _read_data(server: Server, info: Mapping[str, str]) -> None:
     server.details["entries"] = keys = _count_keys(server.output, info)
     saves_nothing = "unsaved" in server.output and info.get("aof_enabled") == "0"
-    if keys and saves_nothing and server.is_primary:
+    if keys and (saves_nothing or "starts-empty" in server.output) and server.is_primary:
         server.is_followed = bool(server.replicas)
         _report_unsaved(server, f"{keys} now")
 
@@ -198,6 +196,7 @@ def _sentinel_group(server: Server) -> Cluster:
         needed=server.needed,
         defects=tuple(server.defects),
         is_dormant=not server.sources,
+        failover_managers=(SENTINEL,),
     )
 
 
@@ -209,7 +208,8 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
         elif "sentinel" not in output:
             servers.append(_read_server(output))
         elif "unanswered" in output:
-            yield unjudged_cluster(NAME, "sentinel", SENTINEL, _blindspot(output), output.services)
+            gap = unjudged_cluster(NAME, "sentinel", SENTINEL, _blindspot(output), output.services)
+            yield gap.model_copy(update={"failover_managers": (SENTINEL,)})
         if "sharded" in output:
             yield unjudged_cluster(NAME, "cluster", "Redis Cluster", _SHARDED, output.services)
     link_servers([*sentinels, *servers])

@@ -73,18 +73,23 @@ is_unsaved() { [ "$(query 'CONFIG GET save')" = 'reply save' ]; }
 describe_data() {
     query 'INFO keyspace'
     query 'CONFIG GET maxmemory-policy' | sed -n '2s/^reply /eviction /p'
-    ! is_unsaved || echo 'unsaved'
+    if is_unsaved; then
+        echo 'unsaved'
+        # A server ignores its append-only file at a start if only CONFIG SET has turned that on.
+        find_config; describe_settings | sed -n 's/^unsaved$/starts-empty/p'
+    fi
     # Every Sentinel subscribes to this channel, even one on a host that is not read.
     case $(query 'PUBSUB NUMSUB __sentinel__:hello') in *'reply :'[1-9]*) echo 'manager Sentinel' ;; esac
 }
-# For a server that cannot be queried, prints the same from its file and its container's arguments.
-# An included file could change any setting.
+# Prints the same from the server's file and its container's arguments, without a request.
+# A file that is not read could change any setting.
 describe_settings() {
     {
         cat "$config"; echo
         [ -z "$engine" ] || timeout 5 "$engine" inspect "$container" -f '{{range .Args}} {{.}}{{end}}' |
             awk '{ gsub(/[ \t]--/, "\n") } 1'
-    } | tr -d "\"'" | awk '{ $1 = tolower($1); value[$1] = $2 }
+    } | tr -d "\"'" | awk -v config="$config" '{ $1 = tolower($1); value[$1] = $2 }
+        config == "/dev/null" && /\.conf$/ { value["include"] = $NF }
         $1 == "replicaof" || $1 == "slaveof" { print "replicaof", $2, $3 }
         END {
             if ("include" in value) exit

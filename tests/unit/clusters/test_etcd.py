@@ -18,8 +18,12 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
+from tests.programs import needs
 from tests.unit.collect.local import LocalRunner, tool
+from tests.unit.drivers.tls_server import Authority, serving
 from tests.unit.hoststate.states import state
+
+from .building import run_section
 
 NODES = {name: {"address": f"192.0.2.{n}", "role": "host"} for n, name in enumerate("abc", 11)}
 INVENTORY = Inventory.model_validate({"site": "lab", "domain": "lab.test", "nodes": NODES})
@@ -158,3 +162,30 @@ def test_the_ports_of_a_member_are_not_listed_as_uncompared(recorded):
     assert uncompared("single") == [
         "etcd: port 2379/tcp: the status of an etcd without peers is not compared"
     ]
+
+
+@needs("curl")
+@pytest.mark.parametrize(
+    ("trusted", "address", "is_rejected"),
+    [
+        ("own", "127.0.0.1", False),
+        ("own", "127.0.0.2", False),
+        ("own", "127.0.0.3", True),
+        ("other", "127.0.0.1", True),
+        ("absent", "127.0.0.3", False),
+    ],
+    ids=["listener", "advertised", "another address", "another CA", "no CA"],
+)
+def test_certificate_is_verified_if_its_ca_can_be_read(tmp_path, trusted, address, is_rejected):
+    Authority.make(tmp_path, "other")
+    with serving(Authority.make(tmp_path, "own").issue(tmp_path, address)) as server:
+        config = {"initial-advertise-peer-urls": f"https://127.0.0.2:{server.port}"}
+        for role in ("peer", "client"):
+            config[f"listen-{role}-urls"] = f"https://0.0.0.0:{server.port}"
+            config[f"{role}-transport-security"] = {"trusted-ca-file": f"{tmp_path}/{trusted}.crt"}
+        files = {"var/lib/rancher/k3s/server/db/etcd/config": yaml.safe_dump(config)}
+        lines = run_section(*etcd.KIND.sections, tmp_path, files, systemctl="false")
+
+    (report,) = view("\n".join(lines)).clusters
+    assert ("trusted CA" in report.blindspots[0].text) is is_rejected
+    assert ("metrics-status 0" in lines) is not is_rejected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.checking import Unproven
+from blackstart.checking import Found, Unproven
 from blackstart.clusters.merge import merge
 from blackstart.clusters.rules import rulings_for
 from blackstart.clusters.script import cluster_sections, parse_view
@@ -73,7 +73,7 @@ def test_software_that_is_not_judged_is_listed_before_and_after_a_reboot():
 
 def test_member_without_evidence_is_a_warning_only_if_it_is_needed():
     views = {"a": keepalived("MASTER"), "b": keepalived("")}
-    with pytest.raises(pytest.fail.Exception, match="keepalived on b has no state in its log"):
+    with pytest.raises(Found, match="keepalived on b has no state in its log"):
         check(**views)
     (line,) = describe_clusters(merge(INVENTORY, views), {"a"}, INVENTORY, {})
     assert "can lose a only if b is healthy" in line

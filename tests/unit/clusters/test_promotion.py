@@ -39,6 +39,14 @@ def test_only_a_primary_with_a_failover_manager_has_an_exclusive_role(kind, case
     assert roles(views, manager, unit="nginx.service") == []
 
 
+def test_sentinel_on_another_host_is_read_whatever_its_program_is_called():
+    views = views_of("redis", "healthy") | {"c": view("redis", recorded("redis")["sentinels"]["c"])}
+
+    (role,) = exclusive_roles(merge(INVENTORY, views), views, "b", {UNIT})
+
+    assert (role.managers, role.machines) == (("Sentinel",), ("a", "b", "c"))
+
+
 def test_quorums_and_addresses_settle_their_roles_themselves():
     assert roles(views_of("mysql", "galera"), "MaxScale", host="a") == []
     assert roles({"b": keepalived("MASTER")}, "Pacemaker", unit="keepalived.service") == []

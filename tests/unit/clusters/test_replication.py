@@ -430,3 +430,9 @@ def test_redis_that_cannot_be_judged_is_a_gap(lines, title):
     found = merge(INVENTORY, {"a": view("redis", f"server running\n{lines}")})
     (ruling,) = rulings_for(found, {"a"})
     assert (ruling.cluster.title, ruling.outcome) == (title, MemberLossOutcome.UNSEEN)
+
+
+def test_append_only_file_that_the_next_start_would_ignore_saves_nothing():
+    data = redis_data(5000, saves=False).replace("enabled:0", "enabled:1") + "\nstarts-empty"
+    found = clusters("redis", "healthy", **redis_with("healthy", b=data))
+    assert outcomes(found)["b"] == [MemberLossOutcome.DEGRADED]

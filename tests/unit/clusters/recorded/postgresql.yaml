@@ -472,3 +472,45 @@ wal-removed:
     synchronous on
     receiver streaming 192.0.2.11
     replay f 0 0 26 0/1B300AF8 RecoveryWalStream
+colocated:
+  a: |
+    server running
+    cgroup /system.slice/system-postgresql.slice/postgresql@15-main.service
+    unit postgresql@15-main.service
+    address 127.0.0.1
+    address 172.17.0.1
+    address 172.18.0.1
+    address 192.0.2.10
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    state ready
+    data /var/lib/postgresql/15/main
+    identifier   7725536327863789687
+    logfile /var/log/postgresql/postgresql-15-main.log
+    role f off
+    synchronous on
+    sender t localhost streaming async 0
+    server running
+    cgroup /system.slice/system-postgresql.slice/postgresql@15-copy.service
+    unit postgresql@15-copy.service
+    address 127.0.0.1
+    address 172.17.0.1
+    address 172.18.0.1
+    address 192.0.2.10
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    state ready
+    data /var/lib/postgresql/15/copy
+    identifier   7725536327863789687
+    standby
+    conninfo /var/run/postgresql
+    recovery
+    logfile /var/log/postgresql/postgresql-15-copy.log
+    role t off
+    synchronous on
+    receiver streaming /var/run/postgresql
+    replay f 0 0 12 0/3039428 RecoveryWalStream

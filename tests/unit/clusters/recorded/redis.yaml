@@ -477,3 +477,268 @@ valkey:
     reply module_fork_in_progress:0
     reply module_fork_last_cow_size:0
     reply slot_migration_fork_in_progress:0
+colocated:
+  a: |
+    server running
+    cgroup /system.slice/sentinel.service
+    unit sentinel.service
+    address 127.0.0.1
+    address 172.17.0.1
+    address 172.18.0.1
+    address 192.0.2.10
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    port 26379
+    sentinel
+    server sentinel
+    port 26379
+    group main
+    cgroup /system.slice/sentinel.service
+    unit sentinel.service
+    address 127.0.0.1
+    address 172.17.0.1
+    address 172.18.0.1
+    address 192.0.2.10
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    sentinel-ip 127.0.0.1
+    sentinel-port 6379
+    sentinel-flags master
+    sentinel-quorum 1
+    server running
+    cgroup /system.slice/redis-server.service
+    unit redis-server.service
+    address 127.0.0.1
+    address 172.17.0.1
+    address 172.18.0.1
+    address 192.0.2.10
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    port 6379
+    reply role:master
+    reply connected_slaves:1
+    reply slave0:ip=127.0.0.1,port=6380,state=online,offset=1355,lag=0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:0
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    unsaved
+    manager Sentinel
+    server running
+    cgroup /system.slice/replica.service
+    unit replica.service
+    address 127.0.0.1
+    address 172.17.0.1
+    address 172.18.0.1
+    address 192.0.2.10
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    port 6380
+    reply role:slave
+    reply master_host:127.0.0.1
+    reply master_port:6379
+    reply master_link_status:up
+    reply master_last_io_seconds_ago:2
+    reply master_sync_in_progress:0
+    reply slave_priority:100
+    reply slave_read_only:1
+    reply replica_announced:1
+    reply connected_slaves:0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:1
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    manager Sentinel
+    server running
+    cgroup /system.slice/docker-2b87195748e8ab9db939e3d33f4cae67974366e71c2100b3872e4c52ed37b7e0.scope
+    container docker 2b87195748e8ab9db939e3d33f4cae67974366e71c2100b3872e4c52ed37b7e0
+    name /db /
+    aliases 2b87195748e8 2b87195748e8
+    published
+    address 127.0.0.1
+    address 172.18.0.2
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000012AC 0000FFFF
+    port 6379
+    reply role:master
+    reply connected_slaves:1
+    reply slave0:ip=172.18.0.3,port=6379,state=online,offset=162880,lag=0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:0
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    unsaved
+    server running
+    cgroup /system.slice/docker-59912fdfd8793c1e85a71eac3408a69cfc5327a5da9095751df459ff141d8db6.scope
+    container docker 59912fdfd8793c1e85a71eac3408a69cfc5327a5da9095751df459ff141d8db6
+    name /copy /
+    aliases 59912fdfd879 59912fdfd879
+    published
+    address 127.0.0.1
+    address 172.18.0.3
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000012AC 0000FFFF
+    port 6379
+    reply role:slave
+    reply master_host:db
+    reply master_port:6379
+    reply master_link_status:up
+    reply master_last_io_seconds_ago:5
+    reply master_sync_in_progress:0
+    reply slave_priority:100
+    reply slave_read_only:1
+    reply replica_announced:1
+    reply connected_slaves:0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:0
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    server running
+    cgroup /system.slice/docker-a2cac0274a51ad0a1df9d34bee47fdf70750661de33d2a40cbd645a76a81f45b.scope
+    container docker a2cac0274a51ad0a1df9d34bee47fdf70750661de33d2a40cbd645a76a81f45b
+    name /cache /
+    aliases a2cac0274a51 a2cac0274a51
+    published
+    address 127.0.0.1
+    address 172.18.0.4
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000012AC 0000FFFF
+    port 6379
+    reply role:master
+    reply connected_slaves:0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:0
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    unsaved
+    server running
+    cgroup /system.slice/docker-931b00be20b9b3541f03d4a906c7e29b4cde733888de137ed0484fcca21e4a4c.scope
+    container docker 931b00be20b9b3541f03d4a906c7e29b4cde733888de137ed0484fcca21e4a4c
+    name /pub /
+    aliases 931b00be20b9
+    published 6379/tcp=6390 6379/tcp=6390
+    address 127.0.0.1
+    address 172.17.0.3
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000011AC 0000FFFF
+    port 6379
+    reply role:master
+    reply connected_slaves:1
+    reply slave0:ip=172.17.0.1,port=6379,state=online,offset=162880,lag=0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:0
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    unsaved
+    server running
+    cgroup /system.slice/docker-dc7ea1d13e85c91b22140e6a32403233d9fce0d91efa1a3e38233fa126a91675.scope
+    container docker dc7ea1d13e85c91b22140e6a32403233d9fce0d91efa1a3e38233fa126a91675
+    name /pubcopy /
+    aliases dc7ea1d13e85
+    published
+    address 127.0.0.1
+    address 172.17.0.4
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000011AC 0000FFFF
+    port 6379
+    reply role:slave
+    reply master_host:192.0.2.10
+    reply master_port:6390
+    reply master_link_status:up
+    reply master_last_io_seconds_ago:1
+    reply master_sync_in_progress:0
+    reply slave_priority:100
+    reply slave_read_only:1
+    reply replica_announced:1
+    reply connected_slaves:0
+    reply master_failover_state:no-failover
+    reply loading:0
+    reply async_loading:0
+    reply aof_enabled:0
+    reply module_fork_in_progress:0
+    reply module_fork_last_cow_size:0
+    reply db0:keys=5000,expires=0,avg_ttl=0
+    eviction noeviction
+    server running
+    cgroup /system.slice/docker-ee839479b121a37dd2146d76b6ffad854e428119c5d7ed41f8c6b7c175bcd7ca.scope
+    container docker ee839479b121a37dd2146d76b6ffad854e428119c5d7ed41f8c6b7c175bcd7ca
+    name /locked /
+    aliases ee839479b121 ee839479b121
+    published
+    address 127.0.0.1
+    address 172.18.0.5
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000012AC 0000FFFF
+    port 6379
+    reply -NOAUTH
+    unanswered
+    unsaved
+    eviction noeviction
+    server running
+    cgroup /system.slice/docker-62b31197758feb759a1442b8eab54b0da75b56fcfa1d0467b3b71c3b21c28be0.scope
+    container docker 62b31197758feb759a1442b8eab54b0da75b56fcfa1d0467b3b71c3b21c28be0
+    name /lockedcopy /
+    aliases 62b31197758f 62b31197758f
+    published
+    address 127.0.0.1
+    address 172.18.0.6
+    host-address 127.0.0.1
+    host-address 172.17.0.1
+    host-address 172.18.0.1
+    host-address 192.0.2.10
+    network 000012AC 0000FFFF
+    port 6379
+    reply -NOAUTH
+    unanswered
+    replicaof locked 6379
+    eviction noeviction
