@@ -75,9 +75,11 @@ request() {
     endpoint=${url#*//}; endpoint=${endpoint%/}
     for advertised in initial-advertise-peer-urls advertise-client-urls; do
         case $status in 51 | 60) setting $advertised || continue ;; *) break ;; esac
-        value=${value#*//}
-        fetch "https://${value%:*}:${endpoint##*:}$1" "${2-}" "$endpoint"
-        [ "$status" = 0 ] || status=60
+        value=${value#*//}; value=https://${value%:*}:${endpoint##*:}$1
+        fetch "$value" "${2-}" "$endpoint"
+        # The peer port also rejects a client whose certificate lacks its source address.
+        case $status in 0 | 28 | 51 | 60) ;; *) [ "$1" != /members ] || fetch "$value" ;; esac
+        case $status in 6 | 7) status=60 ;; esac
     done
     [ "$status" = 0 ]
 }

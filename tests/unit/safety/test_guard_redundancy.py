@@ -8,7 +8,6 @@ import pytest
 
 from blackstart.faults.base import AFFECTED, SERVICE
 from blackstart.model.consent_entry import Consent
-from blackstart.model.site_kind import SiteKind
 from tests.unit.clusters.building import owned_by, recorded, redis_data, redis_with, view
 
 from . import guarding
