@@ -72,7 +72,12 @@ def create_site(home: Path, name: str) -> Path:
     """Create a directory for the host's site, with a status page, metrics and short waits."""
     site = home / name
     site.mkdir()
-    settings = {"hold": "2s", "settle": "2s", "page": "status.html", "metrics": "site.prom"}
+    settings = {
+        "hold": "2s",
+        "settle": "2s",
+        "page": f"{site}/status.html",
+        "metrics": f"{site}/site.prom",
+    }
     inventory = json.loads((home / "site.yaml").read_text()) | settings
     (site / "site.yaml").write_text(json.dumps(inventory))
     shutil.copy(home / "test_web.py", site)

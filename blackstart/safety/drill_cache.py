@@ -7,9 +7,10 @@ is used only while the drill's journal and summary, and blackstart itself, are u
 from __future__ import annotations
 
 import inspect
+import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Generic, TypeVar
@@ -28,10 +29,10 @@ READ_ERRORS = (JournalError, ValueError, LookupError, OSError)
 T = TypeVar("T")
 
 
-def file_stamp(file: Path) -> str:
+def file_stamp(file: Path | str) -> str:
     """Return a text that changes with every write to a file; ``""`` if it does not exist."""
     try:
-        status = file.stat()
+        status = os.stat(file)  # noqa: PTH116 - building a Path takes longer than this call
     except OSError:
         return ""
     return f"{status.st_ino}:{status.st_size}:{status.st_ctime_ns}"
@@ -39,7 +40,7 @@ def file_stamp(file: Path) -> str:
 
 def drill_stamp(directory: Path) -> str:
     """Return a text that changes with a drill's journal or summary."""
-    return f"{file_stamp(directory / FILE_NAME)} {file_stamp(directory / 'summary.json')}"
+    return " ".join(file_stamp(f"{directory}/{name}") for name in (FILE_NAME, "summary.json"))
 
 
 def code_stamp(function: Callable[..., object]) -> str:
@@ -54,6 +55,7 @@ class DrillCache(Generic[T]):
     name: str
     value_type: type[T]
     compute: Callable[[Path], T]
+    _in_memory: dict[Path, dict[str, T]] = field(default_factory=dict, init=False)
 
     def read(self, directories: Iterable[Path]) -> dict[Path, T | Exception]:
         """Return the value of each drill, or the error from reading it, in the given order."""
@@ -62,7 +64,7 @@ class DrillCache(Generic[T]):
             return {directory: self._compute(directory) for directory in directories}
         drills = directories[0].absolute().parent
         file = drills.parent / "cache" / f"{drills.name}-{self.name}.json"
-        stored = self._load(file)
+        stored = self._in_memory.get(file) or self._load(file)
         results: dict[Path, T | Exception] = {}
         current: dict[str, T] = {}
         for directory in directories:
@@ -70,6 +72,7 @@ class DrillCache(Generic[T]):
             value = results[directory] = stored[key] if key in stored else self._compute(directory)
             if not isinstance(value, Exception):
                 current[key] = value
+        self._in_memory[file] = current
         if current.keys() != stored.keys():
             with suppress(OSError, ValueError):  # a read-only directory is only slower
                 private_directory(file.parent)

@@ -4,6 +4,7 @@ import html
 import json
 import re
 import shutil
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -18,7 +19,7 @@ from blackstart.reports.drill.allure_results import write_result
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.findings import book
-from blackstart.reports.history.record import Attempt, Line, history
+from blackstart.reports.history.record import STORED_DRILLS, Attempt, Line, history
 from blackstart.reports.reasons import shorten_reason
 from blackstart.safety import drill_cache
 from blackstart.safety.open_faults import find_open_faults
@@ -163,7 +164,10 @@ def test_cache_changes_no_result_and_hides_no_damage(site, monkeypatch):
 
     expected = read()
     monkeypatch.setattr(drill_cache, "MIN_DRILLS", 1)
-    assert [read(), read()] == [expected, expected]
+    assert read() == expected
+    for kind, cache in STORED_DRILLS.items():  # as in a new process
+        monkeypatch.setitem(STORED_DRILLS, kind, replace(cache))
+    assert read() == expected
     assert not find_open_faults(DRILLS, "home").unread
     (DRILLS / first / "journal.jsonl").write_text("{\n")
     assert find_open_faults(DRILLS, "home").unread
