@@ -112,6 +112,7 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
             title = f"Latest results of {site.name}" if with_site else "Latest results"
             runs.add_latest_results(body, title, contents, site.latest)
         repairs.add_findings(body, site, now, with_site=with_site)
+        repairs.add_warnings(body, site)
     lines = {result.drill: line for site in contents.sites for line, result in site.latest}
     for drill in _sort_worst_first(contents.drills):
         name = drill.directory.name

@@ -21,7 +21,7 @@ from blackstart.reports.findings.deficiency import (
 from blackstart.reports.reasons import without_log_metadata
 from blackstart.reports.titles import drill_title
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.ui.web import collapsed, format_minute
+from blackstart.ui.web import bullet_list, collapsed, format_minute
 
 MAX_UNFOLDED = 5
 STYLE = """
@@ -31,6 +31,7 @@ STYLE = """
 .finding dl { display: grid; grid-template-columns: 4.75rem minmax(0, 1fr); gap: .125rem .5rem;
   margin: 0; font-size: .9375rem }
 .finding dt { color: var(--faint) } .finding dd { margin: 0 }
+@media (max-width: 40rem) { .finding dl { display: block } }
 """
 
 
@@ -60,6 +61,17 @@ def add_findings(body: Element, site: SiteReview, now: datetime, *, with_site: b
         if number == MAX_UNFOLDED:
             body = collapsed(body, f"{len(findings) - number} more")
         _add_finding(body, finding, site, drills, now)
+
+
+def add_warnings(body: Element, site: SiteReview) -> None:
+    """Add the open warnings of ``verify``, which the site's headline counts."""
+    warnings = [
+        f"{finding.target}: {finding.problem}"
+        for finding in (site.book.open_findings if site.book else ())
+        if finding.source == VERIFY and not finding.blocks
+    ]
+    if warnings:
+        bullet_list(collapsed(body, f"Warnings of verify ({len(warnings)})"), warnings)
 
 
 def _add_finding(
@@ -114,8 +126,8 @@ def _repair_events(finding: Deficiency) -> Iterator[_Event]:
 def _next_steps(finding: Deficiency, site: SiteReview, now: datetime) -> Iterator[_Event]:
     if finding.state is FindingState.REPAIRED:
         yield _Event("Retested", "not yet; the next drill of this fault and target does that")
-    elif finding.fix:
-        yield _Event("Fix", finding.fix)
+    elif fix := finding.fix or finding.results[0].fix:
+        yield _Event("Fix", fix)
     if finding.state is FindingState.RUNNING and site.status is not None:
         command = blackstart_command(
             f"findings repaired {finding.id}",

@@ -31,7 +31,10 @@ figure.trend { margin: .25rem 0; font-size: .75rem; color: var(--faint); max-wid
 
 
 def describe_trend(line: Line) -> str:
-    """Say whether recovery is getting slower, suddenly or over the runs in the chart."""
+    """Say whether recovery is getting slower, suddenly or over the runs in the chart.
+
+    The medians of the first and last three runs are compared, so one outlier is no trend.
+    """
     if line.slower:
         return f"Slower than usual: {next(slower_recoveries(line))}"
     times = [attempt.recovery_s or 0.0 for attempt in line.comparable_attempts[-MAX_BARS:]]
@@ -47,7 +50,7 @@ def describe_trend(line: Line) -> str:
     word = "Steady"
     if is_changed:
         word = "Getting slower" if last_s > first_s else "Getting faster"
-    return f"{word}: {first} at first, {last} now (medians of {size} of {len(times)} timed runs)"
+    return f"{word}: {first} at first, {last} now (over the last {len(times)} timed runs)"
 
 
 def add_chart(parent: Element, line: Line) -> None:
