@@ -223,7 +223,7 @@ def stored_drills(result: dict[str, Any]) -> Iterator[str]:
     """Describe how the number of stored drills affects whole commands."""
     yield "The commands run against one real host, and publish a status page and metrics. `drill`"
     yield "includes the report with Allure. The stored drills are copies of a real one, and all are"
-    yield f"kept (medians of {result['rounds']} runs).\n"
+    yield f"kept. The host is small, and `verify` says NO-GO for it. Rounds: {result['rounds']}.\n"
     yield "| | {} drills | {} drills | ratio |".format(*result["counts"])
     yield "|---" * 4 + "|"
     ratios = []

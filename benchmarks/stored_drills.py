@@ -35,6 +35,8 @@ GOAL = 1.5
 SCENARIOS = 5
 DAY_S = 86400
 COMMANDS = {"drill": ("drill", "test_web.py", "--arm=bench"), "verify": ("verify",)}
+EXIT_CODES = {"drill": 0, "verify": 1}
+"""``verify`` says NO-GO, because the host's units are not enabled."""
 
 
 def store_copies(drill: Path, drills: Path, count: int) -> None:
@@ -61,9 +63,12 @@ def store_copies(drill: Path, drills: Path, count: int) -> None:
 
 
 def run(prefix: list[str], site: Path, command: str) -> Usage:
-    """Run one of ``COMMANDS`` in a site's directory. The benchmark ends unless it succeeds."""
+    """Run one of ``COMMANDS`` in a site's directory."""
     program = ("env", f"--chdir={site}", sys.executable, "-m", "blackstart")
-    usage = measure([*prefix, *program, *COMMANDS[command], "--inventory=site.yaml"])
+    usage = measure(
+        [*prefix, *program, *COMMANDS[command], "--inventory=site.yaml"],
+        exit_code=EXIT_CODES[command],
+    )
     print(site.name, command, usage, flush=True)
     return usage
 
@@ -85,19 +90,21 @@ def create_site(home: Path, name: str) -> Path:
 
 
 def require_complete_report(site: Path, count: int) -> None:
-    """Exit unless every drill is still stored and has a page, and Allure has run."""
+    """Exit unless every drill is still stored and has a page, and Allure and verify have run."""
     drills = {path.name for path in (site / "reports/drills").iterdir()}
     pages = {path.stem for path in (site / "reports/html/drills").glob("*.html")}
     if len(drills) != count or pages != drills:
         sys.exit(f"{count} drills have run, but {len(drills)} are stored, with {len(pages)} pages")
     if not (site / "reports/html/allure.html").exists():
         sys.exit("the Allure report is missing; `blackstart report` says why")
+    if not (site / "reports/verify/bench.json").exists():
+        sys.exit("verify stored no result")
 
 
 def main() -> None:
     """Measure both sites in alternation, and store the medians."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=1)
     rounds = parser.parse_args().rounds
     runs = {command: {count: [] for count in COUNTS} for command in COMMANDS}
     with one_host() as (home, prefix):

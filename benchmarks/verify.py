@@ -55,8 +55,8 @@ class Usage(NamedTuple):
     memory_mib: int
 
 
-def measure(command: Sequence[str], stdin: str = "") -> Usage:
-    """Run a command in an empty directory, and exit with its output if it fails."""
+def measure(command: Sequence[str], stdin: str = "", exit_code: int = 0) -> Usage:
+    """Run a command in an empty directory, and exit with its output on another exit code."""
     began = time.monotonic()
     with TemporaryDirectory() as scratch, TemporaryFile() as script, TemporaryFile() as output:
         script.write(stdin.encode())
@@ -66,7 +66,7 @@ def measure(command: Sequence[str], stdin: str = "") -> Usage:
         ) as process:
             _, status, used = os.wait4(process.pid, 0)
             process.returncode = os.waitstatus_to_exitcode(status)
-        if process.returncode:
+        if process.returncode != exit_code:
             output.seek(0)
             sys.exit(f"{output.read().decode()}\n{command} exited with {process.returncode}")
     processor_s = round(used.ru_utime + used.ru_stime, 2)

@@ -130,8 +130,8 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     add_forecasts(body, contents.forecasts)
     runs.add_other_drills(body, contents)
     by_site = environments(summaries)
-    for site, parts in by_site.items():
-        title = "Real and stand-in components" + f": {site}" * (len(by_site) > 1)
+    for name, parts in by_site.items():
+        title = "Real and stand-in components" + (f": {name}" if len(by_site) > 1 else "")
         table(body, title, (), parts.items())
     return serialise_page(root)
 
