@@ -11,7 +11,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.model.cluster import ExclusiveRole, View
 from blackstart.services.model import Service
-from blackstart.services.protected import is_database
+from blackstart.services.protected import holds_containers, is_database
 
 _SUPERVISORS = frozenset({"patroni", "pg_autoctl"})
 """Programs that check for another primary before they start their server."""
@@ -27,7 +27,10 @@ def read_roles(
     """
     reader = site.cluster_views
     databases = [
-        item for item in services if is_database(item) and not item.programs & _SUPERVISORS
+        service
+        for service in filter(is_database, services)
+        # An engine has database files of its own, and its other containers need it to start.
+        if not (holds_containers(service) or service.programs & _SUPERVISORS)
     ]
     if reader is None or not databases:
         return {}

@@ -31,7 +31,7 @@ REDIS = ServiceTarget("box", "redis", "unit")
 
 @pytest.fixture
 def host(tmp_path):
-    services = Host().unit("docker", "dockerd")
+    services = Host().unit("docker", "dockerd", "/var/lib/docker/volumes/metadata.db")
     services.container("sidecar", "web:1", network="container:web").container("web", "web:1")
     services.container("import", "web:1", labels={"com.docker.compose.oneoff": "True"})
     services.unit("redis", "redis-server", RequiredBy="app.service off.service dump.service")
@@ -153,8 +153,8 @@ def test_undo_leaves_a_unit_to_pacemaker(host):
     assert "controlled by Pacemaker" in plan.parameters["notices"][0]
 
 
-def member_view(*holds):
-    member = Member(is_local=True, health=Health.HEALTHY, units=("redis.service",), holds=holds)
+def member_view(*holds, key="redis.service"):
+    member = Member(is_local=True, health=Health.HEALTHY, units=(key,), holds=holds)
     peers = (Member(name=name, health=Health.UNKNOWN) for name in ("box", "a2"))
     cluster = Cluster(
         kind="redis",
@@ -191,6 +191,13 @@ def test_former_primary_starts_only_if_no_standby_has_its_role(host, views, stan
 
     views["a2"] = member_view()
     assert (revert(host, plan)[0].holds, host.starts) == (True, ["redis.service", "app.service"])
+
+
+def test_engine_does_not_wait_for_the_role_of_one_of_its_containers(host, views):
+    host.lister.hosts["box"].container("cache", "redis:7", "redis-server")
+    views["box"] = member_view("primary", key="container cache")
+    plan = stored_plan(host, restart_unit(DOCKER))
+    assert [step.label for step in plan.undo if step.roles] == ["the container cache"]
 
 
 def test_stop_is_rejected_if_the_undo_could_not_read_the_standby(host, views):
