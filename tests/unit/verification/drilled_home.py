@@ -11,7 +11,7 @@ import sys
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import partial
+from functools import cache, partial
 from importlib import import_module
 from types import SimpleNamespace
 
@@ -20,7 +20,7 @@ import pytest
 from blackstart.cli.report import read_report_status
 from blackstart.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.invariants.came_back import HostRecord, judge_host
-from blackstart.loader.inventory import load
+from blackstart.loader.inventory import load, parse
 from blackstart.model import host_comparison
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, Verdict, worst
@@ -191,6 +191,7 @@ def drilled_home(path):
             if is_ours and vars(module).get("datetime") is datetime:
                 patch.setattr(module, "datetime", Calendar)
         with scripted_home(path, DrilledHome) as home:
+            patch.setattr("blackstart.loader.inventory.parse", cache(parse))
             patch.setattr("os.fsync", lambda _: None)
             patch.setattr(known_state, "verify_again", lambda _: home.run_verify())
             patch.setattr("blackstart.probes.runner.ProbeRunner.ask_once", home.ask_once)

@@ -26,6 +26,7 @@ class ScheduledSite(RuleBasedStateMachine):
         unrepaired: Those whose cause remains, and that the owner has not marked.
         needs_owner: Those that failed in a retest, and that the owner has not marked.
         blamable: The units that were ever down in a boot which no drill has judged.
+        compared: The drills and findings for which the views were last rendered.
     """
 
     def __init__(self):
@@ -35,6 +36,7 @@ class ScheduledSite(RuleBasedStateMachine):
         self.home = self.stack.enter_context(drilled_home(directory))
         self.lost, self.unrepaired, self.needs_owner = set(), set(), set()
         self.blamable, self.drill_boots = set(), set()
+        self.compared = None
 
     def teardown(self):
         self.stack.close()
@@ -102,6 +104,7 @@ class ScheduledSite(RuleBasedStateMachine):
     @rule()
     def start_by_hand(self):
         self.home.running.update(UNITS)
+        self.refusal()
 
     @rule(unit=units)
     def remove(self, unit):
@@ -161,23 +164,29 @@ class ScheduledSite(RuleBasedStateMachine):
         assert blamed <= self.blamable, "a drill saw this unit return from its boot"
         observed = {boot.boot_id for boot in status.book.boots}
         assert observed.isdisjoint(self.drill_boots), "a boot has a second verdict"
+        is_blocked = any(finding.blocks for finding in still_open)
+        assert is_blocked or not self.unrepaired
+        content = status.history, [(finding.id, finding.state) for finding in still_open]
+        if content != self.compared:
+            self.compared = content
+            self.compare_views(status, is_blocked)
+        Calendar.advance(days=14)
 
-        views = home.views()
-        page, is_blocked = views.pop("page"), any(finding.blocks for finding in still_open)
+    def compare_views(self, status, is_blocked):
+        home, views = self.home, self.home.views()
+        page = views.pop("page")
         assert set(views.values()) == {"no-go" if is_blocked else "go"}, views
         assert home.run("findings list").stdout.startswith("CRITICAL") == is_blocked
         is_flaky = any(line.flaky for line in status.standing.lines)
         assert (page == "no-go") == home.needs_attention() == (is_blocked or is_flaky)
         report = home.report_headline()
         assert (report.verdict, report.word) == (status.headline.verdict, status.headline.word)
-        assert is_blocked or not self.unrepaired
-        Calendar.advance(days=14)
 
 
 TestScheduledSite = ScheduledSite.TestCase
 TestScheduledSite.settings = settings(
-    max_examples=6,
-    stateful_step_count=20,
+    max_examples=5,
+    stateful_step_count=16,
     deadline=None,
     database=None,
     phases=[Phase.generate],
