@@ -15,6 +15,7 @@ from blackstart.errors import JournalError
 from blackstart.faults.base import AFFECTED, PLAN
 from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model import strength
+from blackstart.model.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.finding import path_in_evidence
 from blackstart.model.inventory import Inventory
 from blackstart.model.questions import repeats_comparison
@@ -32,6 +33,7 @@ from blackstart.reports.findings.deficiency import (
     id_of,
 )
 from blackstart.safety import journal
+from blackstart.safety.guards.open_writes import COMBINED
 from blackstart.safety.open_faults import PLANNED
 from blackstart.suites.judge import NAME as SUITE
 
@@ -39,7 +41,7 @@ REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
 """The command that runs each scenario which is not a drill."""
 _FIX = re.compile(r"; (on (?:a server|[\w.-]+): .+)", re.DOTALL)
 """A journal has a loss's fix only at the end of its reason."""
-_INCIDENTAL = ("notices", "foretold", AFFECTED, strength.KEY)
+_INCIDENTAL = ("notices", "foretold", AFFECTED, COMBINED, LEASE_CLIENTS, strength.KEY)
 """The parameters of a plan that do not make it another fault."""
 _RENUMBERED = frozenset({"boot-order-as-predicted"})
 """Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
