@@ -27,7 +27,7 @@ from blackstart.services.containers import (
 from blackstart.services.model import HostServices, Service
 from blackstart.services.processes import Process, login_relays, parse_processes
 
-READ_S = paced(90.0)
+READ_S = paced(180.0)
 _SHELL = sections.ShellFile(__file__)
 _DEPENDENTS = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
 _ACTIONS = ("FailureAction", "SuccessAction", "StartLimitAction")
@@ -59,12 +59,13 @@ def script() -> tuple[sections.Section, ...]:
         DOCKER_FORMAT=shlex.quote(inspect_template("docker")),
         PODMAN_FORMAT=shlex.quote(inspect_template("podman")),
     )
-    show = show_arguments(_PROPERTIES, (f"*.{name}" for name in _UNIT_TYPES))
+    patterns = shlex.join(f"*.{name}" for name in _UNIT_TYPES)
+    units = _SHELL("units", SHOW=shlex.join(show_arguments(_PROPERTIES, ())), PATTERNS=patterns)
     connections = sections.program_section("connections", 10, "ss", "-Htnp")
     return (
-        sections.program_section("units", 20, *show),
-        sections.shell_section("processes", 20, _SHELL("processes")),
-        sections.shell_section("containers", 20, containers),
+        sections.shell_section("units", 60, units),
+        sections.shell_section("processes", 40, _SHELL("processes")),
+        sections.shell_section("containers", 40, containers),
         sections.only_if_installed(connections, "ss", ":"),
     )
 

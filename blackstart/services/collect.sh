@@ -1,4 +1,15 @@
 #!/bin/sh
+#: units
+units=$(@SHOW@ @PATTERNS@) || exit
+printf '%s\n\n' "$units"
+# A pattern matches no inactive unit, so those that a service wants are read by name.
+wanted=$(printf '%s\n' "$units" | awk -F '[= ]' '
+    $1 == "Id" { unit = $2; listed[unit] }
+    $1 == "Wants" && unit ~ /[.]service$/ { for (i = 2; i <= NF; i++) wanted[$i] }
+    END { for (unit in wanted) if (unit ~ /[.]service$/ && !(unit in listed)) print unit }')
+# shellcheck disable=SC2086 # one argument for each unit
+[ -z "$wanted" ] || @SHOW@ $wanted
+
 #: processes
 # Only root sees the open files of every process.
 [ -O /proc/1 ] || { echo 'only root can see what each service has open' >&2; exit 1; }

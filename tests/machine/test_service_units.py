@@ -20,6 +20,8 @@ UNITS = {
         *("[Unit]", "Requires=base.service", "After=base.service", *RUNS),
         "ExecStartPre=/bin/mkdir /run/once",
     ),
+    "photos.service": ("[Unit]", "Wants=thumbnails.service", *RUNS),
+    "thumbnails.service": RUNS,
     "hollow.service": ("[Service]", "ExecStart=-/bin/sleep infinity", "RemainAfterExit=yes"),
     "notes.service": ("[Service]", "ExecStart=/bin/sh -c 'exec sleep infinity 3>/run/a.sqlite'"),
 }
@@ -40,6 +42,13 @@ def test_open_database_file_keeps_a_unit_from_being_killed(host: Bench) -> None:
     assert {service.name: why for service, why in choice.omitted.items()}[
         "notes.service"
     ] == "database"
+
+
+def test_all_omits_a_unit_whose_restart_would_start_a_stopped_one(host: Bench) -> None:
+    host.run("systemctl stop thumbnails.service")
+    choice = choose(read_services(host.site.runner, "box"), ["all"], "service-restart")
+    reasons = {service.name: why for service, why in choice.omitted.items()}
+    assert reasons["photos.service"] == "would start the stopped thumbnails.service"
 
 
 def test_dependent_that_stays_down_fails_the_restart_and_is_started_by_the_undo(
