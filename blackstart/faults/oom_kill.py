@@ -56,6 +56,7 @@ from blackstart.faults.service_processes import (
 )
 from blackstart.faults.service_reference import SafeName
 from blackstart.faults.units import find_dependent_units
+from blackstart.linux.cgroups import locate
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.network_changes import is_network_unit
 from blackstart.model.service_target import ServiceTarget
@@ -69,6 +70,8 @@ VICTIM_SCORE, DECOY_SCORE, RIVAL_SCORE = 997, 985, 950
 """The victim's score is an unusual one, so that the undo recognises children that inherited it."""
 NEVER_KILLED = -1000
 EFFECT_S = paced(20.0)
+_MONITOR = "conmon"
+"""Never the victim: without it, Podman may be unable to start its container again."""
 _OBSTACLES = {
     "container": "it is a container, so the OOM killer would act on the machine around it",
     "kernel": "that needs root, /proc/sysrq-trigger, and Linux 4.13 or later",
@@ -187,7 +190,7 @@ class OomKill(PlannedUndo):
         kernel = read_oom_kills(site, host)
         change = OomKillProcess(
             pid=victim.pid,
-            cgroup=cgroup,
+            cgroup=self._find_podman_container(site, table, victim) or cgroup,
             start_ticks=victim.start_ticks,
             boot_id=kernel.boot_id,
             score=victim.oom_score_adj,
@@ -248,8 +251,16 @@ class OomKill(PlannedUndo):
             )
         return ids[name][:12]
 
+    def _find_podman_container(self, site: Site, table: ProcessTable, victim: Process) -> str:
+        """Return the short ID of the Podman container in which a unit runs the victim, if any."""
+        if not any(process.name == _MONITOR for process in table.of_service(victim.service)):
+            return ""
+        command = f"cat /proc/{victim.pid}/cgroup"
+        lines = site.runner.run(self.target, command, timeout_s=READ_TIMEOUT_S).stdout.splitlines()
+        return max((locate(line.split(":", 2)[-1]).container[:12] for line in lines), default="")
+
     def _choose_victim(self, table: ProcessTable, cgroup: str) -> Process:
-        processes = table.long_lived(cgroup)
+        processes = [process for process in table.long_lived(cgroup) if process.name != _MONITOR]
         killable = [process for process in processes if process.oom_score_adj != NEVER_KILLED]
         if not killable:
             reason = "is exempt from the OOM killer" if processes else "has no process of its own"

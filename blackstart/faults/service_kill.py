@@ -15,7 +15,7 @@ from blackstart.errors import scenario_error
 from blackstart.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
 from blackstart.faults.service import first_restartable_unit
 from blackstart.faults.service_base import ServiceFault
-from blackstart.faults.unit_steps import UnitChainChange
+from blackstart.faults.unit_steps import UnitChainChange, kill_command
 from blackstart.faults.units import (
     find_dependent_units,
     full_unit_names,
@@ -41,8 +41,7 @@ class KillMainProcess(UnitChainChange):
         )
 
     def command(self) -> str:
-        """Return the kill command. systemd 252 calls the option --kill-whom, but accepts both."""
-        return f"systemctl kill --signal=KILL --kill-who=main {unit_argument(self.unit)}"
+        return kill_command(self.unit)
 
     def simulate(self, host: Simulated) -> None:
         host.restart(self.unit)

@@ -32,6 +32,12 @@ list_processes() {
         if (unit ~ /^user@/ || group ~ "^/libpod-payload-") return unit
         return group ~ "/(payload|init[.]scope|[^/]+[.]slice|(lxc|kubepods)[^/]*)/" ? "-" : unit
     }
+    # A Podman container in a scope of its own belongs to the unit that has its conmon.
+    function owner(pid,    steps) {
+        if (cgroup[pid] ~ "/libpod-[0-9a-f]+([.]scope)?(/|$)")
+            while (steps++ < 99 && pid in parent && name[pid] != "conmon") pid = parent[pid]
+        return service(cgroup[pid])
+    }
     BEGIN { letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" }
     {
         depth = split(substr($0, 1, index($0, ":") - 1), path, "/")
@@ -59,7 +65,7 @@ list_processes() {
         printf "%.0f %.0f\n", uptime, total
         for (pid in kib) if (pid in start && pid in score)
             print pid, parent[pid], start[pid], kib[pid], score[pid], \
-                service(cgroup[pid]), \
+                owner(pid), \
                 checksum(program[pid] " " name[pid] " " command[pid]), \
                 checksum(program[pid] " " name[pid]), name[pid]
     }'

@@ -10,6 +10,21 @@ from blackstart.model.steps import PATIENCE_S, Change, Simulated, Undo
 from blackstart.model.undo import StartUnit, Unit, unit_argument
 
 
+def kill_command(unit: str) -> str:
+    """Return the command that kills a unit's main process, or that of its Podman container.
+
+    Without its conmon, a container can stay in the state "stopping", from which it cannot start.
+    systemd 252 calls the option ``--kill-whom``, but accepts both spellings.
+    """
+    name = unit_argument(unit)
+    children = 'grep -lsx "PPid:.$main" /proc/[0-9]*/status | cut -d/ -f3'
+    return (
+        f"main=$(systemctl show --property=MainPID --value {name}) && "
+        f'if grep -qsx conmon "/proc/$main/comm"; then kill -KILL $({children}); '
+        f"else systemctl kill --signal=KILL --kill-who=main {name}; fi"
+    )
+
+
 class UnitChainChange(Change):
     """Base of the changes to a unit; ``along`` are the units that may stop with it."""
 
@@ -83,8 +98,7 @@ class KillUnit(UnitChainChange):
         return StartMainProcess(unit=self.unit).proof()
 
     def command(self) -> str:
-        kill = f"systemctl kill --signal=KILL --kill-who=main {unit_argument(self.unit)}"
-        return f"{self.possible()} && {kill}"
+        return f"{self.possible()} && {kill_command(self.unit)}"
 
     def undo(self) -> tuple[Undo, ...]:
         return (StartMainProcess(unit=self.unit), *(StartUnit(unit=unit) for unit in self.along))

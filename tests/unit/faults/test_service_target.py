@@ -14,6 +14,7 @@ from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults.base import SERVICE
 from blackstart.faults.container_steps import KillContainer, StartContainer, StopContainer
 from blackstart.faults.unit_hold import LIST_EDITED_UNITS
+from blackstart.faults.unit_steps import kill_command
 from blackstart.model.deadman import RUN
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
@@ -72,6 +73,15 @@ def test_stop_did_not_last_if_the_container_was_started_meanwhile() -> None:
 def test_kill_of_a_stopped_container_signals_nothing(tmp_path: Path) -> None:
     command = KillContainer(container="wiki").command()
     assert shell(tmp_path, command, docker="echo 0").returncode == 1
+
+
+def test_kill_of_a_podman_unit_spares_conmon(tmp_path: Path) -> None:
+    line = (
+        "conmon & echo $! >main; until [ -e started ]; do sleep 0.01; done; "
+        f"{kill_command('web.service')}; wait"
+    )
+    conmon = "sleep 20 & : >started; wait $!; echo $?"
+    assert shell(tmp_path, line, conmon=conmon, systemctl="cat main").stdout == "137\n"
 
 
 def test_undo_waits_for_a_stop_that_is_in_progress(tmp_path: Path) -> None:

@@ -57,3 +57,13 @@ def test_oom_victim_is_not_a_process_of_a_container_guest(tmp_path, guest):
     host.write("proc/50/cgroup", f"0::{guest}/{WEB}\n")
     plan = oom_kill(ServiceTarget("a1", "web.service", "unit")).plan(host.site)
     assert "PID 10," in plan.state_before["victim"]
+
+
+def test_oom_victim_of_a_podman_unit_is_in_its_container(tmp_path):
+    host = FakeHost(tmp_path)
+    host.start(10, "conmon", mib=9)
+    host.start(11, "web", parent=10, mib=5)
+    host.write("proc/11/cgroup", f"0::/machine.slice/libpod-{ID}.scope/container\n")
+    plan = oom_kill(ServiceTarget("a1", "web.service", "unit")).plan(host.site)
+    (change,) = plan.parameters["changes"]
+    assert (change["pid"], change["cgroup"]) == (11, ID[:12])
