@@ -10,6 +10,7 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from blackstart.drill.automounts import AutomountProbes, wait_until_idle
+from blackstart.drill.client_effects import with_client_effects
 from blackstart.drill.clients import describe_clients, describe_share_readers
 from blackstart.drill.clock import Condition, DrillAborted, InterruptibleClock
 from blackstart.drill.follow_ups import FollowUpFaults
@@ -23,7 +24,6 @@ from blackstart.drill.host_states import HostStates
 from blackstart.drill.ipv6_records import with_ipv6_records_before
 from blackstart.drill.last_reads import LastReads, RecentFacts
 from blackstart.drill.log import DrillLog
-from blackstart.drill.side_effects import with_side_effects
 from blackstart.drill.steady_state import RecoveryWait
 from blackstart.drill.strength import BlockHolds, TunedFault, tune
 from blackstart.drill.suites import DrillSuites
@@ -420,7 +420,7 @@ class Admission:
         if tuned.strength.values or tuned.strength.open_ended:
             recorded = {strength.KEY: tuned.strength.model_dump(mode="json")}
             first = replace(first, parameters={**first.parameters, **recorded})
-        first, *others = with_side_effects(site, self.terms, (first, *others))
+        first, *others = with_client_effects(site, self.terms, (first, *others))
         return tuned, (self._with_deadman(first), *others)
 
     def _show_strength(self, tuned: TunedFault) -> None:

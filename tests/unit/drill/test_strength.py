@@ -10,7 +10,8 @@ from blackstart.drill.clock import DrillAborted
 from blackstart.drill.strength import BlockHolds, tune
 from blackstart.errors import Refusal
 from blackstart.faults.cold_start import cold_start
-from blackstart.reports.drill.story import strength_parameters
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.story import measured_parameters
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.safety.halt import halt
@@ -49,7 +50,8 @@ def test_command_line_overrides_the_scenario_and_the_result_shows_it(tmp_path):
     assert summary.proof.endswith("to 400 MiB")  # of 4000
     line = list(brief_result_lines(summary, harness.drills / "one"))[-1]
     assert line.startswith("strength  disk-fill box with duration=5m share=90%; it lasted 5m0")
-    assert list(strength_parameters(summary)) == ["duration", "share", "measured duration"]
+    parameters = measured_parameters(read_directory(harness.drills / "one"), summary)
+    assert list(parameters) == ["duration", "share", "measured duration"]
 
 
 def test_higher_limit_alone_does_not_strengthen_a_scenario(tmp_path):

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill.side_effects import with_side_effects
+from blackstart.drill.client_effects import with_client_effects
 from blackstart.drill.strength import BlockHolds, tune
 from blackstart.faults.nas import unexport_nas_shares
 from blackstart.model.facts import Observed
@@ -138,7 +138,7 @@ def test_no_duration_is_suggested_if_none_would_pass(tmp_path):
 def test_short_outage_is_refused_if_it_lasts_while_another_fault_runs(tmp_path):
     request = outage(tmp_path, a1=observed(writing(HARD)))
     plans = (request.plan, request_for(tmp_path).plan)
-    combined, _ = with_side_effects(request.site, request.terms, plans)
+    combined, _ = with_client_effects(request.site, request.terms, plans)
     assert not is_refused(request)
     assert is_refused(replace(request, plan=combined))
 

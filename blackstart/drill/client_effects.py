@@ -17,7 +17,7 @@ from blackstart.safety.guards.open_writes import COMBINED
 from blackstart.safety.terms import Terms
 
 
-def with_side_effects(site: Site, terms: Terms, plans: Sequence[FaultPlan]) -> list[FaultPlan]:
+def with_client_effects(site: Site, terms: Terms, plans: Sequence[FaultPlan]) -> list[FaultPlan]:
     """Return the plans with their clients. The first plan must have its strength."""
     strength, is_combined = plans[0].strength, len(plans) > 1
     # Only the drill's budget limits a wait for a condition, or for another fault.
