@@ -95,8 +95,8 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
 
 def _without_repeated_causes(line: str, compared: Comparison) -> str:
     for finding in (*compared.new[:MAX_ITEMS], *compared.changed[:MAX_ITEMS]):
-        if finding.problem:
-            line = line.replace(finding.problem, "see above")
+        if cause := finding.problem.partition(f"; on {finding.target}: ")[0]:
+            line = line.replace(cause, "see above")
     return line
 
 
