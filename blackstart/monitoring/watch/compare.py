@@ -12,7 +12,7 @@ from blackstart.model.inventory import Acceptance
 from blackstart.model.measurements import mask_measurements
 from blackstart.model.races import RACES
 from blackstart.model.verdict import Verdict
-from blackstart.reports.findings.deficiency import OWNER, VERIFY
+from blackstart.reports.findings.deficiency import OWNER, UNDECLARED, VERIFY
 
 
 @dataclass
@@ -76,7 +76,7 @@ def compare_findings(
             result.problems.append(old)
         elif (
             any(it.not_applicable is None for it in same_key)
-            or closed_by.get(old.key, VERIFY) != VERIFY
+            or closed_by.get(old.key, VERIFY) not in (VERIFY, UNDECLARED)
             or (old.check == RACES and old.key in closed_by)
         ):
             result.fixed.append(old)

@@ -28,12 +28,13 @@ from blackstart.monitoring import systemd
 from blackstart.monitoring.notify import DRILLS
 from blackstart.monitoring.schedule import Schedule, format_service
 from blackstart.monitoring.watch import run, schedules, verifying
+from blackstart.monitoring.watch.compare import compare_findings
 from blackstart.monitoring.watch.fingerprint import Fingerprint
 from blackstart.monitoring.watch.run import RunOptions, run_watch
 from blackstart.monitoring.watch.server import serving_status
 from blackstart.monitoring.watch.state import lock_state, read_state, state_file, write_state
 from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
-from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.findings.deficiency import UNDECLARED, run_of_verify
 from blackstart.safety.place import machine_directory
 from blackstart.verification.evidence import Evidence
 from blackstart.verification.record import SiteRecord
@@ -364,6 +365,11 @@ def test_cause_that_also_blocks_a_schedule_is_sent_once_with_its_whole_fix(site,
     body = run_watch(options, site.fingerprints).notification.body
     assert body.count("notes failed") == 1
     assert "  fix: on nas: restart notes\n  blockers: finding 0123abcd: see above" in body
+
+
+def test_finding_whose_declaration_was_removed_is_not_called_fixed():
+    compared = compare_findings([DISABLED], [], (), date.min, {DISABLED.key: UNDECLARED})
+    assert (compared.fixed, compared.gone) == ([], [DISABLED])
 
 
 def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(site, monkeypatch):
