@@ -50,7 +50,8 @@ def describe_trend(line: Line) -> str:
     word = "Steady"
     if is_changed:
         word = "Getting slower" if last_s > first_s else "Getting faster"
-    return f"{word}: {first} at first, {last} now (over the last {len(times)} timed runs)"
+    counts = f"medians of the first and last {size} of {len(times)} timed runs"
+    return f"{word}: {first} at first, {last} now ({counts})"
 
 
 def add_chart(parent: Element, line: Line) -> None:

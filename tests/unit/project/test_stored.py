@@ -37,7 +37,7 @@ RELEASED_TESTS = {
     "278e0559": 757,
     "776cf72b": 770,
     "524ef6c2": 771,
-    "c12a0586": 771,
+    "c12a0586": 819,
 }
 """The released commits, with the number of tests that each has for its example inventory."""
 
