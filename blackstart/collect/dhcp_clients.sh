@@ -6,7 +6,7 @@ resolve() {
     tr -d "\"'" | while read -r name _; do
         case $name in
         '' | /*) ;;
-        *[!0-9.]*) getent ahostsv4 "$name" | sed "s/ .*//; s/^/$1 /" ;;
+        *[!0-9.]*) getent ahostsv4 "$name" | while read -r address _; do echo "$1 $address"; done ;;
         *) echo "$1 $name" ;;
         esac
     done
@@ -15,5 +15,5 @@ for file in /etc/maas/r*d.conf /var/snap/maas/current/r*d.conf; do
     [ -e "$file" ] || continue
     [ -r "$file" ] || { echo "$file: Permission denied" >&2; exit 1; }
     grep -E '^(maas_url:| *- )' "$file" | grep -oE '://[[:alnum:]._-]+' | cut -c 4- | resolve region
-    sed -n 's/^database_host: *//p' "$file" | resolve database
+    grep '^database_host:' "$file" | cut -d: -f2- | resolve database
 done

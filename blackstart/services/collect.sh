@@ -40,17 +40,22 @@ done 2>/dev/null
 
 #: containers
 PATH=$PATH:/snap/bin
-list() {
-    ids=$("$1" ps --quiet --no-trunc) || return
-    # shellcheck disable=SC2086
-    [ -z "$ids" ] || rows=$("$1" inspect --type container --format "$2" $ids) || return
-    [ -z "$ids" ] || printf '%s\n' "$rows"
+# shellcheck disable=SC2086 # one argument for each ID
+list_docker() {
+    # Any docker command would start an engine that waits behind its socket.
+    @ENGINE_RUNS@ || exit 0
+    ids=$(docker ps --quiet --no-trunc) || exit
+    [ -z "$ids" ] || docker inspect --type container --format @DOCKER_FORMAT@ $ids
 }
-# A container may be removed between the two commands.
-list_twice() { list "$@" 2>/dev/null || list "$@" || exit; }
-# Any docker command would start an engine that waits behind its socket.
-if @ENGINE_RUNS@; then list_twice docker @DOCKER_FORMAT@; fi
-# Podman would create its storage for root, if only other users have run it so far.
-if [ -d /run/libpod ] && command -v podman >/dev/null && grep -qsx conmon /proc/[0-9]*/comm; then
-    list_twice podman @PODMAN_FORMAT@
-fi
+# shellcheck disable=SC2086 # one argument for each ID
+list_podman() {
+    # Podman would create its storage for root, if only other users have run it so far.
+    [ -d /run/libpod ] && command -v podman >/dev/null || exit 0
+    grep -qsx conmon /proc/[0-9]*/comm || exit 0
+    ids=$(podman ps --quiet --no-trunc) || exit
+    [ -z "$ids" ] || podman inspect --type container --format @PODMAN_FORMAT@ $ids
+}
+# Each has a second attempt, because a container may be removed between the two commands.
+of_docker=$(list_docker 2>/dev/null) || of_docker=$(list_docker) || exit
+of_podman=$(list_podman 2>/dev/null) || of_podman=$(list_podman) || exit
+printf '%s\n' "$of_docker" "$of_podman"

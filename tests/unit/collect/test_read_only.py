@@ -198,6 +198,7 @@ MAKERS = {"program_section", "shell_section", "builtin_section", "Section"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups_status")}
 RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "addresses_hosted_on")}
 RAW |= {("automounts", "collect_after_automount"), ("dhcp_clients", "_read_each")}
+RAW.add(("dhcp_clients", "read_maas_backends"))
 """Commands that are no sections: by module and function."""
 
 
@@ -307,6 +308,7 @@ def test_every_section_only_looks(module: str) -> None:
 def test_every_script_of_a_shell_file_is_in_a_section(path: Path) -> None:
     """Otherwise it is unused, or it reaches hosts in a way that the test above does not see."""
     examined = "".join(section.line for module in modules() for section in sections_of(module))
+    examined += dhcp_clients.READ_MAAS_BACKENDS  # the next test examines it
     for _ in ("section", "namespace"):
         examined = examined.replace("'\"'\"'", "'")  # as shlex quotes a quote
     for name, text in ShellFile(str(path)).parts.items():
@@ -334,6 +336,8 @@ def test_every_other_command_only_looks() -> None:
         jump_hosts.login_source(Recording(), "box")
     with pytest.raises(Rejected):
         jump_hosts.addresses_hosted_on(Recording(), "box", ["192.0.2.1"])
+    with pytest.raises(Rejected):
+        dhcp_clients.read_maas_backends(Recording(), "box")
     site = SimpleNamespace(
         inventory=shared_site(), runner=Recording(), clock=SystemClock(), simulated=True
     )
