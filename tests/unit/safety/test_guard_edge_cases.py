@@ -139,7 +139,11 @@ def cold_start(a1, a2, **more):
         ("window", window(299), refuses("closes in 4m59s")),
         ("blockers", {"terms.refuse_blockers": True}, passes()),
         ("blockers", BLOCKED, passes("only a warning")),
-        ("blockers", BLOCKED | {"terms.refuse_blockers": True}, refuses("first; also second; or add --waive")),
+        (
+            "blockers",
+            BLOCKED | {"terms.refuse_blockers": True},
+            refuses("first; also second; or add --waive"),
+        ),
         ("etc-pve-backup", backup(2 * DAY_S), passes()),
         ("etc-pve-backup", backup(3 * DAY_S), refuses("3.0 days old (limit: 2.0)")),
         ("etc-pve-backup", backup(-CLOCKS_APART_S), passes("is 0.0s old")),
