@@ -22,15 +22,7 @@ from blackstart.faults.own import custom_fault
 from blackstart.faults.packet_loss import lose_packets
 from blackstart.faults.pressed_sync import sync_maas_images_under_memory_pressure
 from blackstart.faults.reboot import has_booted, power_cut, reboot
-from blackstart.faults.service import (
-    COROSYNC_UNITS,
-    DHCP_SERVER_UNITS,
-    DNS_SERVER_UNITS,
-    DOCKER_UNITS,
-    LIBVIRT_UNITS,
-    MAAS_UNITS,
-    restart_service,
-)
+from blackstart.faults.service import restart_service
 from blackstart.faults.service_kill import kill_service
 from blackstart.faults.service_stop import stop_service
 from blackstart.faults.service_target import kill_unit, restart_unit, stop_unit
@@ -64,6 +56,14 @@ from blackstart.model.power_history import (
     mains_return_event,
 )
 from blackstart.model.service_target import ServiceTarget
+from blackstart.model.service_units import (
+    COROSYNC_UNITS,
+    DHCP_SERVER_UNITS,
+    DNS_SERVER_UNITS,
+    DOCKER_UNITS,
+    LIBVIRT_UNITS,
+    MAAS_UNITS,
+)
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.power.faults import play_power_events
 from blackstart.power.ups_shutdown import ups_shutdown

@@ -12,9 +12,9 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
-from blackstart.collect.looking import boot_inputs_of
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
+from blackstart.forecast.boot_inputs import boot_inputs_of
 from blackstart.forecast.collect import calculate_expectation, read_boots
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph

@@ -18,11 +18,11 @@ from blackstart.checking import value_of
 from blackstart.checking.high_availability import quorum_votes_without_node
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
-from blackstart.collect.looking import boot_inputs_and_readiness
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
+from blackstart.forecast.boot_inputs import boot_inputs_and_readiness
 from blackstart.forecast.collect import calculate_expectation
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion

@@ -12,7 +12,7 @@ from blackstart.drivers.bounded import gather_with_fallbacks
 from blackstart.model.circumstances import Activity
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.subjects import AT_ONCE, host_batch_count
-from blackstart.preconditions.power import ups_queries
+from blackstart.model.ups_status import ups_queries
 
 BATCH_TIMEOUT_S = 2 * TIMEOUT_S
 _NOT_READ: Observed[Any] = Observed(source="api", value=())

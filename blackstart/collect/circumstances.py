@@ -23,8 +23,8 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Here, NewestFile, StorageHealth, Work
 from blackstart.model.facts import Mount, Observed, unknown_fact
 from blackstart.model.open_writes import HostWrites, ServerQuery
+from blackstart.model.ups_status import without_false_discharge
 from blackstart.pace import paced
-from blackstart.preconditions.power import without_false_discharge
 
 WORKERS = 8
 GATHER_S = paced(60.0)

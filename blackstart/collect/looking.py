@@ -17,9 +17,7 @@ from typing import Any
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
-from blackstart.graph.builder import BootInputs, boot_inputs
 from blackstart.model.cause import Cause
-from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.model.subjects import host_batch_count
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
@@ -85,21 +83,6 @@ def require_snapshots(site: Site, only: Collection[str] = ALL) -> Mapping[str, A
         if isinstance(answer, DriverError):
             raise Unproven(f"the site could not be inspected: {answer}")
     return found
-
-
-def boot_inputs_of(site: Site) -> BootInputs:
-    """Collect everything that the boot graph is built from.
-
-    Raises ``Unproven`` if a whole snapshot fails; any other gap is recorded in the result.
-    """
-    return boot_inputs_and_readiness(site)[0]
-
-
-def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, HypervisorAndBmcFacts]:
-    """Read a site, and return the boot graph's inputs along with the ``HypervisorAndBmcFacts``."""
-    found = require_snapshots(site)
-    readiness = found.get(READINESS, HypervisorAndBmcFacts())
-    return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness
 
 
 def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:

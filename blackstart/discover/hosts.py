@@ -10,12 +10,17 @@ from itertools import count
 from typing import Any
 
 from blackstart.discover.naming import MOST, dump_yaml, one_line, to_host_label
-from blackstart.faults.service import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, DOCKER_UNITS, MAAS_UNITS
 from blackstart.model.families import family
 from blackstart.model.guest_tools import HYPERVISORS, Hypervisor
 from blackstart.model.host_survey import Domains, HostSurvey, Kind
 from blackstart.model.inventory import HostService, SshAccess
 from blackstart.model.observed import Observed
+from blackstart.model.service_units import (
+    DHCP_SERVER_UNITS,
+    DNS_SERVER_UNITS,
+    DOCKER_UNITS,
+    MAAS_UNITS,
+)
 from blackstart.model.survey import Survey
 
 NOT_ASKED = Domains(source="ssh", error="not queried")

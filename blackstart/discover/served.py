@@ -19,12 +19,12 @@ from blackstart.discover.hosts import HostFound, HostPlaced, HostPlacement, is_n
 from blackstart.discover.maas_services import NO_SERVICES, MaasServices
 from blackstart.discover.mounts import describe_missing_mounts, network_mounts, server_and_export
 from blackstart.discover.naming import dump_yaml, one_line, to_host_label
-from blackstart.faults.service import MAAS_UNITS
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.families import bracket_ipv6, canonical_address, family
 from blackstart.model.host_docker import DockerContainer
 from blackstart.model.observed import Observed
 from blackstart.model.parts import Fqdn, Path
+from blackstart.model.service_units import MAAS_UNITS
 from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
 
 DNS_PORT, K3S_PORT = 53, 6443

@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Protocol
 
 from blackstart.drill.log import DrillLog
 from blackstart.errors import describe_error
 from blackstart.faults.base import Fault, FaultPlan, Restoring, Reversibility
 from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
-from blackstart.forecast.model import STEP, Occasion
+from blackstart.forecast.model import STEP, Occasion, Score
 from blackstart.forecast.report import has_interval, notes
 from blackstart.model.facts import SiteFacts
-from blackstart.reports.drill.scoring import score_so_far
 from blackstart.safety.terms import Note, NoteKind, Terms
 
 
@@ -30,6 +30,9 @@ class Forecaster(Protocol):
 
         That function is called just before the fault is injected.
         """
+
+    def score(self, directory: Path) -> Score | None:
+        """Score the forecast of the drill in a directory; ``None`` if it cannot be scored."""
 
 
 def describe_drill_for_forecast(terms: Terms, faults: Sequence[Fault], plan: FaultPlan) -> Occasion:
@@ -77,13 +80,13 @@ def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
         log.note(Note(line, NoteKind.FORECAST_DETAIL))
 
 
-def score_forecast(log: DrillLog) -> None:
+def score_forecast(forecaster: Forecaster, log: DrillLog) -> None:
     """Compare the forecast with the measured recovery, and write the score to the journal.
 
     The probe samples must already be saved.
     """
     try:
-        score = score_so_far(log.directory)
+        score = forecaster.score(log.directory)
     except Exception as error:
         log.note(f"the recovery forecast could not be scored: {describe_error(error)}")
         return

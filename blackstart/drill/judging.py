@@ -12,7 +12,7 @@ from blackstart.drill.log import DrillLog
 from blackstart.drill.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drivers.base import Site
 from blackstart.errors import describe_error
-from blackstart.invariants.base import DrillEvidence, Invariant
+from blackstart.invariants.base import ComparingInvariant, DrillEvidence, Invariant
 from blackstart.invariants.blast_radius import outages_outside_radius
 from blackstart.invariants.came_back import HostRecord, judge_hosts
 from blackstart.invariants.findings import explain_missing_targets
@@ -36,7 +36,6 @@ from blackstart.model.quantities import format_duration, format_time_left
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.model.virtual_addresses import without_virtual
-from blackstart.rehearsal.invariants import CopiesWell
 from blackstart.safety.terms import Note, NoteKind
 
 SETTLE_POLL_S = 2.0
@@ -147,9 +146,9 @@ class InvariantEvaluator:
         judged = judge_hosts(evidence.inventory, hosts, today, twin=evidence.ran_on_twins)
         noted += tuple(it for _, table in judged for it in _as_differences(table))
         tables = [table for _, table in judged]
-        tables += (
-            table for own in invariants if isinstance(own, CopiesWell) for table in own.comparisons
-        )
+        for invariant in invariants:
+            if isinstance(invariant, ComparingInvariant):
+                tables += invariant.comparisons
         if tables:
             self.log.write(STEP, hosts=[table.model_dump(mode="json") for table in tables])
         self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])

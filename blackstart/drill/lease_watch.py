@@ -8,14 +8,13 @@ from blackstart.collect.dhcp_clients import read_addresses, read_lease_losses
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
 from blackstart.faults.base import FaultPlan
-from blackstart.faults.daemons import MAAS_SNAP
-from blackstart.faults.service import DHCP_SERVER_UNITS
 from blackstart.invariants.addresses_return import judge_clients
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.dhcp_clients import ClientRecord, HostAddresses
 from blackstart.model.facts import NEIGHBOURS
 from blackstart.model.hosting import dhcp_hosts, running_hosts
 from blackstart.model.inventory import Inventory
+from blackstart.model.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
 from blackstart.model.verdict import Judgement
 
 _DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_SNAP, "maas-rackd.service"})

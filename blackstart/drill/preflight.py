@@ -186,7 +186,7 @@ class Admitted:
     before: SiteFacts
     watch: ProbeRecording
     states: HostStates
-    has_forecast: bool = False
+    forecaster: Forecaster | None = None
     suites: DrillSuites | None = None
     hold_s: float = 0.0
     monitors: DrillMonitors | None = None
@@ -297,7 +297,6 @@ class Admission:
                 if monitors is not None:
                     monitors.close()
                 raise
-        has_forecast = self.forecaster is not None
         return Admitted(
             tuned.fault,
             plan,
@@ -305,7 +304,7 @@ class Admission:
             before,
             watch,
             states,
-            has_forecast,
+            self.forecaster,
             suites,
             tuned.hold_s,
             monitors,

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import pairwise
-from pathlib import Path
 
 from blackstart.drivers.base import Site
 from blackstart.faults.nas_servers import NFS_UNITS, SMB_UNITS
@@ -15,17 +14,17 @@ from blackstart.forecast.read_boots import past_boots
 from blackstart.model.fault_parameters import DURATION
 from blackstart.model.quantities import format_duration
 from blackstart.model.strength import RealEvent, Requirement, duration_beyond
-from blackstart.reports.drill.earlier import past_drills
+from blackstart.safety.terms import Terms
 
 MIN_OUTAGE_S = 120.0
 """The shortest realistic outage, in which a job that runs every minute runs at least once."""
 
 
-def with_reboot_requirements(site: Site, drills: Path, event: RealEvent) -> RealEvent:
+def with_reboot_requirements(site: Site, options: Terms, event: RealEvent) -> RealEvent:
     """Return the event with the durations that the reboots of its ``servers`` require."""
     if not event.servers:
         return event
-    measured = _measure_reboots(site, drills, event.servers)
+    measured = _measure_reboots(site, options, event.servers)
     requirements, context = [], event.context
     if measured:
         node, seconds = max(measured.items(), key=lambda item: item[1])
@@ -42,11 +41,11 @@ def with_reboot_requirements(site: Site, drills: Path, event: RealEvent) -> Real
     return replace(event, requirements=(*event.requirements, *requirements), context=context)
 
 
-def _measure_reboots(site: Site, drills: Path, nodes: tuple[str, ...]) -> dict[str, float]:
+def _measure_reboots(site: Site, options: Terms, nodes: tuple[str, ...]) -> dict[str, float]:
     """Return each node's last reboot time in its journal or in a drill, whichever is longer."""
     if site.simulated:  # a simulated drill must be repeatable
         return {}
-    earlier = past_drills(site.inventory.site, drills)
+    earlier = options.past_drills(site.inventory.site)
     journals = {node: fact.value for node, fact in past_boots(site, nodes).items()}
     lengths = {
         node: max(drilled_reboot_s(earlier, node), logged_reboot_s(journals.get(node)))

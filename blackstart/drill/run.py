@@ -108,7 +108,7 @@ class Run:
         self._states, self._suites = admitted.states, admitted.suites
         self._monitors = admitted.monitors
         self._services_back_s = 0.0
-        self._has_forecast = admitted.has_forecast
+        self._forecaster = admitted.forecaster
         self._log = log
         self._halted, self._recorded = stop_conditions(site, terms, log)
         self._hold_s = admitted.hold_s
@@ -511,8 +511,8 @@ class Run:
                 has_failed = any(item.verdict is Verdict.FAIL for item in self._log.verdicts)
                 if self._monitors is not None and has_failed:
                     self._monitors.report_early_failure(self._began_wall)
-        if bit and self._has_forecast:
-            score_forecast(self._log)
+        if bit and self._forecaster is not None:
+            score_forecast(self._forecaster, self._log)
         self.close()
         last_reads.hosts = self._states.recovered
         has_passed = bit and all(item.verdict is Verdict.PASS for item in self._log.verdicts)

@@ -66,7 +66,7 @@ def tune(site: Site, terms: Terms, fault: Fault, holds: BlockHolds) -> TunedFaul
     if isinstance(fault, Sparing) and NoOpenWrites.name in terms.waive and not site.twin:
         fault = fault.without_certain_damage(site)
     event = fault.real_event(site) if isinstance(fault, Realistic) else RealEvent()
-    event = with_reboot_requirements(site, terms.drills, event)
+    event = with_reboot_requirements(site, terms, event)
     own = dict(fault.parameter_values(site)) if isinstance(fault, Tunable) else {}
     is_held = DURATION.name not in own and (terms.duration is not None or _stays_active(fault))
     given = dict(own)

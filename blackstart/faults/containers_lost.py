@@ -27,11 +27,12 @@ from blackstart.faults.guest_stop import REDEPLOY_S, GuestStop, wipe_command
 from blackstart.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.faults.redeploying import plan_redeployment, run_on_guest
-from blackstart.faults.service import BITE_S, DOCKER_UNITS
+from blackstart.faults.service import BITE_S
 from blackstart.faults.units import first_active_unit, read_invocation_id
 from blackstart.linux.systemd import parse_blocks, quote_units
 from blackstart.model.changes import RestartUnit
 from blackstart.model.inventory import Inventory
+from blackstart.model.service_units import DOCKER_UNITS
 from blackstart.model.subjects import subjects_on
 from blackstart.model.undo import Redeploy, StartUnit
 

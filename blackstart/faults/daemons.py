@@ -16,9 +16,8 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.faults.units import RUNS, STOPPED, read_unit_states
 from blackstart.hoststate.logs import best_line, clean_lines, messages
+from blackstart.model.service_units import MAAS_CONTROLLERS, MAAS_SNAP
 
-MAAS_SNAP = ("snap.maas.pebble.service", "snap.maas.supervisor.service")
-MAAS_CONTROLLERS = ("maas-regiond.service", "maas-rackd.service")
 MAAS_DHCP = ("maas-dhcpd.service", "maas-dhcpd6.service")
 MAAS_AGENT = "maas-agent.service"
 MAAS_DEB_UNITS = (

@@ -1,4 +1,4 @@
-"""The ``service-restart`` fault, and the unit names of well-known services.
+"""The ``service-restart`` fault.
 
 The fault has taken effect when every daemon's old process is gone. Each must then have a new one
 before the undo runs, because the undo starts the units and would hide one that stayed down.
@@ -16,9 +16,7 @@ from blackstart.errors import Rejected
 from blackstart.faults.base import FaultPlan, Final, Proof, Reversibility, poll_until_proven
 from blackstart.faults.daemons import (
     MAAS_AGENT,
-    MAAS_CONTROLLERS,
     MAAS_DHCP,
-    MAAS_SNAP,
     Daemon,
     logged_error,
     read_daemons,
@@ -31,25 +29,15 @@ from blackstart.faults.units import (
 )
 from blackstart.model.changes import RestartUnit, StopUnit
 from blackstart.model.guest_ids import libvirt_connection_of
+from blackstart.model.service_units import (
+    DHCP_SERVER_UNITS,
+    LIBVIRT_UNITS,
+    MAAS_SNAP,
+    MAAS_UNITS,
+)
 from blackstart.model.steps import Change
 from blackstart.model.subjects import host_of_subject, subjects_of
 from blackstart.pace import paced
-
-DHCP_SERVER_UNITS = (
-    "maas-dhcpd.service",
-    "isc-dhcp-server.service",
-    "kea-dhcp4-server.service",
-    "dnsmasq.service",
-)
-DNS_SERVER_UNITS = ("named.service", "bind9.service", "unbound.service", "dnsmasq.service")
-MAAS_UNITS = (*MAAS_SNAP, *MAAS_CONTROLLERS)
-DOCKER_UNITS = ("docker.service", "snap.docker.dockerd.service")
-COROSYNC_UNITS = ("corosync.service",)
-LIBVIRT_UNITS = ("virtqemud.service", "libvirtd.service")
-"""Alternative unit names of each service across products and releases, newest first.
-
-``MAAS_UNITS`` stands for all of MAAS on a host, including DHCP and DNS.
-"""
 
 BITE_S = paced(90.0)
 """Seconds to wait for a stop or restart: systemd's ``DefaultTimeoutStopSec``."""

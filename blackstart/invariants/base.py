@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from blackstart.model.facts import SiteFacts
+from blackstart.model.host_comparison import HostComparison
 from blackstart.model.inventory import Inventory
 from blackstart.model.monitor_results import Alerting
 from blackstart.model.samples import Series
@@ -72,3 +73,12 @@ class Invariant(Protocol):
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Evaluate the evidence and return one judgement per target, and at least one."""
+
+
+@runtime_checkable
+class ComparingInvariant(Protocol):
+    """An invariant that compares host states itself."""
+
+    @property
+    def comparisons(self) -> list[HostComparison]:
+        """The tables of differences for the drill's reports."""

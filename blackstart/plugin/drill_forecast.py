@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -18,12 +19,13 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.forecast.collect import Boots, calculate_expectation, read_boots
 from blackstart.forecast.expectation import Expectation
-from blackstart.forecast.model import Occasion, PastDrill
+from blackstart.forecast.model import Occasion, PastDrill, Score
 from blackstart.graph.builder import BootInputs, boot_inputs
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.reports.drill.earlier import past_drills
+from blackstart.reports.drill.scoring import score_so_far
 from blackstart.safety.private import write_private
 from blackstart.safety.terms import Terms
 
@@ -88,6 +90,10 @@ class DrillForecaster:
             )
 
         return finish
+
+    def score(self, directory: Path) -> Score | None:
+        """Score the forecast of the drill in a directory; ``None`` if it cannot be scored."""
+        return score_so_far(directory)
 
     def _past_drills(self, terms: Terms) -> Sequence[PastDrill]:
         """Return the site's past drills; none for a simulated drill, which must be repeatable."""

@@ -212,7 +212,7 @@ def boot_graph(
 @pytest.fixture
 def boot_prediction(site: Site, pytestconfig: pytest.Config) -> BootPrediction:
     """Predict when each part of the site is up after a cold start, from facts and past drills."""
-    from blackstart.collect.looking import boot_inputs_of
+    from blackstart.forecast.boot_inputs import boot_inputs_of
     from blackstart.graph.build import boot_graph as built
     from blackstart.graph.outlook import predict_cold_start
     from blackstart.plugin.display import DISPLAY, is_quiet

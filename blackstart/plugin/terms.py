@@ -25,6 +25,7 @@ WAIVED = pytest.StashKey[Mapping[str, str]]()
 def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
     """Return the options of a test's drill on a real site. Raises ``UsageError``."""
     from blackstart.model.quantities import parse_duration
+    from blackstart.reports.drill.earlier import past_drills
     from blackstart.safety.lease import lease_directory
     from blackstart.safety.terms import Terms, unused_path
 
@@ -43,6 +44,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
         armed=config.getoption("arm"),
         directory=unused_path(drills / name),
         drills=drills,
+        past_drills=partial(past_drills, drills=drills),
         leases=lease_directory(),
         plan_only=config.getoption("plan"),
         waive=config.stash[WAIVED],

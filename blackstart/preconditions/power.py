@@ -9,6 +9,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_power import WatchedUps
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
+from blackstart.model.ups_status import ups_queries, without_false_discharge
 from blackstart.preconditions.problem import Effect, Problem, unreadable
 
 _ON_MAINS = frozenset({"OL", "ONLINE"})
@@ -103,23 +104,6 @@ def declared_readings(
     return readings
 
 
-def ups_queries(inventory: Inventory) -> dict[str, tuple[str, str]]:
-    """Map each declared UPS that can be queried to the host that does so, and to its name there.
-
-    If the UPS's server has no login, one of its secondaries queries it over the network.
-    """
-    queries = {}
-    for label, supply in inventory.supplies.items():
-        server = inventory.nodes.get(supply.host) or inventory.guests.get(supply.host)
-        address = supply.host if server is None else str(server.address)
-        remote = f"{supply.name}@[{address}]" if ":" in address else f"{supply.name}@{address}"
-        for host in (supply.host, *supply.secondaries):
-            if inventory.ssh_of(host) is not None:
-                queries[label] = host, supply.name if host == supply.host else remote
-                break
-    return queries
-
-
 def monitored_readings(
     inventory: Inventory, boots: Mapping[str, HostBootFacts], hosts: Iterable[str]
 ) -> Iterator[UpsReading]:
@@ -147,10 +131,3 @@ def _status_of(ups: WatchedUps, source: str) -> Observed[str]:
     return Observed(
         source=source, value=without_false_discharge(status, ups.values.get("battery.charge", ""))
     )
-
-
-def without_false_discharge(status: str, charge: str) -> str:
-    """Remove ``DISCHRG`` if a UPS is on mains power and full; some models always report it."""
-    words = status.split()
-    is_false = "OL" in words and charge.strip().partition(".")[0] == "100"
-    return " ".join(word for word in words if not (is_false and word == "DISCHRG"))

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final, Literal, Protocol
 
 from blackstart.faults.base import FaultPlan
+from blackstart.forecast.model import PastDrill
 from blackstart.model.fault_parameters import Value
 from blackstart.model.finding import Finding
 
@@ -102,6 +103,7 @@ class Terms:
     - ``settings``: the fault parameters from ``--set``.
     - ``duration``: the seconds from the scenario's marker, or ``auto``.
     - ``want_consent``: receives a host, a fault, and values that its consent does not allow yet.
+    - ``past_drills``: returns the latest real drills of a site, oldest first.
     """
 
     scenario: str
@@ -126,6 +128,7 @@ class Terms:
     want_consent: Callable[[str, str, Mapping[str, Value]], None] = lambda *_: None
     watched: bool = True
     schedule: str = ""
+    past_drills: Callable[[str], Sequence[PastDrill]] = lambda _: ()
 
 
 def unused_path(directory: Path) -> Path:

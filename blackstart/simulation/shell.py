@@ -29,7 +29,13 @@ from blackstart.faults.memory_readings import (
     SSHD,
 )
 from blackstart.faults.reboot import BOOTED, LOOK
-from blackstart.faults.service import (
+from blackstart.faults.steps import step_classes_by_kind
+from blackstart.model.deadman import FIRED
+from blackstart.model.drift_mark import MARK, print_marker_command
+from blackstart.model.guest_ids import find_declared_guest, guest_id_and_tool
+from blackstart.model.guest_tools import ROWS
+from blackstart.model.mount_answer import KILLED, MountState
+from blackstart.model.service_units import (
     COROSYNC_UNITS,
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
@@ -37,12 +43,6 @@ from blackstart.faults.service import (
     LIBVIRT_UNITS,
     MAAS_UNITS,
 )
-from blackstart.faults.steps import step_classes_by_kind
-from blackstart.model.deadman import FIRED
-from blackstart.model.drift_mark import MARK, print_marker_command
-from blackstart.model.guest_ids import find_declared_guest, guest_id_and_tool
-from blackstart.model.guest_tools import ROWS
-from blackstart.model.mount_answer import KILLED, MountState
 from blackstart.model.steps import Change, Undo
 from blackstart.power.ups_shutdown import COMMAND as UPS_SHUTDOWN
 from blackstart.simulation import compose

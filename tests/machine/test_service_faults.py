@@ -7,8 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.faults import service
-from blackstart.faults.service import MAAS_UNITS, restart_service
+from blackstart.faults.service import restart_service
 from blackstart.faults.service_stop import stop_service
+from blackstart.model.service_units import MAAS_UNITS
 from tests.programs import needs
 
 from .faulting import Bench, bench

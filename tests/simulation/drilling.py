@@ -14,6 +14,7 @@ from blackstart.drill.recover import Recovered, Recovering
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Fault
 from blackstart.model.fault_table import kind_of
+from blackstart.reports.drill.earlier import past_drills
 from blackstart.safety.journal import Reading, read
 from blackstart.safety.open_faults import OpenFault, open_faults
 from blackstart.safety.terms import Terms
@@ -80,6 +81,7 @@ class Harness:
             armed=self.world.inventory.site,
             directory=self.drills / name,
             drills=self.drills,
+            past_drills=lambda site: past_drills(site, self.drills),
             leases=self.leases,
             plan_only=plan_only,
             attended=attended,

@@ -162,6 +162,7 @@ def defect(*_: object, **__: object) -> Any:
 @dataclass
 class Broken:
     begin: Callable[..., Callable[[], Expectation]]
+    score = DrillForecaster.score
 
 
 @pytest.mark.parametrize("begin", [defect, lambda *_: defect], ids=["at first", "at last"])

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.faults.daemons import MAAS_DHCP
-from blackstart.faults.service import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
 from blackstart.model.closed import GRANT, is_nas_without_login, node_names_and_address
 from blackstart.model.differences import tolerates
 from blackstart.model.drift_mark import MARK, print_marker_command
@@ -19,6 +18,7 @@ from blackstart.model.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.impact import Disruption, Impact, impact
 from blackstart.model.maas_health import describe_dead_services
 from blackstart.model.mounting import server_in
+from blackstart.model.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
 from blackstart.model.subjects import mounts_to_probe
 from blackstart.pace import paced
 from blackstart.preconditions.locks import lock_problems

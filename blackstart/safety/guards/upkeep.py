@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from blackstart.model.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.hosting import dhcp_hosts, maas_hosts
-from blackstart.preconditions.power import declared_readings, power_problems, ups_queries
+from blackstart.model.ups_status import ups_queries
+from blackstart.preconditions.power import declared_readings, power_problems
 from blackstart.preconditions.reach import Reach
 from blackstart.preconditions.storage import storage_problems
 from blackstart.preconditions.work import work_problems

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
-from blackstart.faults.service import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
+from blackstart.model.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.rack.seed.files import TREES
 from blackstart.rack.standins.maas import omapi, units
 from blackstart.rack.standins.maas.client import Refusal

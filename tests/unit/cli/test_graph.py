@@ -12,9 +12,9 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.collect.looking import boot_inputs_of
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, Unreachable
+from blackstart.forecast.boot_inputs import boot_inputs_of
 from blackstart.graph.builder import BootInputs
 from blackstart.model.host_boot import HostBootFacts, HostsLine
 from blackstart.model.observed import Observed, unknown_record

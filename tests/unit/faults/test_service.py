@@ -10,13 +10,12 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Reversibility
 from blackstart.faults.daemons import LIST_SNAP_DAEMONS
-from blackstart.faults.service import (
+from blackstart.faults.service import FAILED_S, restart_service
+from blackstart.model.service_units import (
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
     DOCKER_UNITS,
-    FAILED_S,
     MAAS_UNITS,
-    restart_service,
 )
 from blackstart.model.undo import StartUnit
 from blackstart.simulation.lines import parse_unit_state_query

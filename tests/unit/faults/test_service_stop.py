@@ -8,10 +8,10 @@ import pytest
 
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Lasting, Reversibility
-from blackstart.faults.service import DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.faults.service_stop import stop_service
 from blackstart.faults.unit_hold import ReleaseUnit
 from blackstart.faults.units import find_dependent_units
+from blackstart.model.service_units import DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.model.undo import StartUnit
 
 from .scripted import Answer, Rule, scripted

@@ -1,0 +1,20 @@
+"""The systemd units of well-known services."""
+
+MAAS_SNAP = ("snap.maas.pebble.service", "snap.maas.supervisor.service")
+MAAS_CONTROLLERS = ("maas-regiond.service", "maas-rackd.service")
+
+DHCP_SERVER_UNITS = (
+    "maas-dhcpd.service",
+    "isc-dhcp-server.service",
+    "kea-dhcp4-server.service",
+    "dnsmasq.service",
+)
+DNS_SERVER_UNITS = ("named.service", "bind9.service", "unbound.service", "dnsmasq.service")
+MAAS_UNITS = (*MAAS_SNAP, *MAAS_CONTROLLERS)
+DOCKER_UNITS = ("docker.service", "snap.docker.dockerd.service")
+COROSYNC_UNITS = ("corosync.service",)
+LIBVIRT_UNITS = ("virtqemud.service", "libvirtd.service")
+"""Alternative unit names of each service across products and releases, newest first.
+
+``MAAS_UNITS`` stands for all of MAAS on a host, including DHCP and DNS.
+"""
