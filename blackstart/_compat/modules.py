@@ -1,14 +1,15 @@
 """Keep the import paths of moved modules working.
 
 Owners copy shipped checks and scenarios, and those import internal modules. An old path yields the
-same module object as the new one. ``moved.txt`` lists the pairs.
+same module object as the new one. ``moved.txt`` lists the pairs; a package moves with its modules.
 """
 
 import os
 import sys
 from importlib import import_module
-from importlib.machinery import ModuleSpec
-from types import ModuleType
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import find_spec
+from types import CodeType, ModuleType
 
 _TABLE = os.path.join(os.path.dirname(__file__), "moved.txt")  # noqa: PTH118, PTH120 - see __init__
 
@@ -20,25 +21,57 @@ def moved_modules() -> dict[str, str]:
     return {f"blackstart.{old}": "".join(f"blackstart.{it}" for it in new) for old, *new in rows}
 
 
-class _Redirect:
-    """A finder and loader for the old paths."""
+_MOVED = moved_modules()
 
-    def __init__(self) -> None:
-        self._moved = moved_modules()
 
-    def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
-        if name not in self._moved:
-            return None
-        return ModuleSpec(name, self, is_package=not self._moved[name])  # type: ignore[arg-type]
+def current_path(path: str) -> str:
+    """Return the current import path of a module, given any path that it has had."""
+    package, _, name = path.rpartition(".")
+    if not package:
+        return path
+    path = f"{current_path(package)}.{name}"
+    return _MOVED.get(path) or path
 
-    def create_module(self, _spec: ModuleSpec) -> None:
-        return None
+
+class _AliasLoader(SourceFileLoader):
+    """Loads the module ``name`` under one of its old paths."""
+
+    def get_code(self, _old_path: str) -> CodeType | None:
+        """Return the module's code, for ``python -m``."""
+        return super().get_code(self.name)
 
     def exec_module(self, module: ModuleType) -> None:
-        if present := self._moved[module.__name__]:
-            sys.modules[module.__name__] = import_module(present)
+        """Register the module and its imported submodules under the old path."""
+        old_path = module.__name__
+        sys.modules[old_path] = import_module(self.name)
+        # Importing a submodule again would replace a package's function of the same name.
+        for path, submodule in sys.modules.copy().items():
+            if path.startswith(f"{self.name}."):
+                sys.modules.setdefault(old_path + path.removeprefix(self.name), submodule)
+
+
+class _AliasFinder:
+    """Finds modules by their old paths."""
+
+    def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
+        if not name.startswith("blackstart."):
+            return None
+        path = current_path(name)
+        if path in _MOVED:
+            return ModuleSpec(name, None, is_package=True)
+        if path == name or (spec := find_spec(path)) is None:
+            return None
+        is_package = spec.submodule_search_locations is not None
+        loader = _AliasLoader(path, spec.origin or "")
+        return ModuleSpec(name, loader, origin=spec.origin, is_package=is_package)
+
+
+_FINDER = _AliasFinder()
 
 
 def install() -> None:
-    """Register the old paths. The finder comes last, so it never hides an existing module."""
-    sys.meta_path.append(_Redirect())
+    """Register the old paths ahead of all other finders.
+
+    Any other finder, such as pytest's, would load a second copy of a moved package's modules.
+    """
+    sys.meta_path[:] = [_FINDER, *(finder for finder in sys.meta_path if finder is not _FINDER)]

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from blackstart._compat import modules as old_paths
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
@@ -265,6 +266,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
     This must happen before pytest captures output. Files that are written from here on, including
     Allure's, are readable only by their owner.
     """
+    old_paths.install()  # pytest's finder is first if blackstart was imported before pytest started
     given = early_config.known_args_namespace
     if given.together:
         gc.set_threshold(YOUNG)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 RUNTIME = Path("/run/blackstart-rack")
 CONTROLLER_SOCKET = RUNTIME / "controller.sock"
-CLONE = Path(__file__).resolve().parents[2]
+CLONE = Path(__file__).resolve().parents[__name__.count(".")]
 
 
 def cache() -> Path:
