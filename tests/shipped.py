@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from blackstart.loader.inventory import load
+from tests.support.paths import ROOT
 
-RACK = load(Path(__file__).parents[1] / "inventory" / "rack.yaml")
+RACK = load(ROOT / "inventory/rack.yaml")

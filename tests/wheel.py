@@ -13,7 +13,8 @@ import venv
 from pathlib import Path
 from typing import Literal
 
-ROOT = Path(__file__).parents[1]
+from tests.support.paths import ROOT
+
 BUILD = "import sys; from hatchling import build; print(getattr(build, sys.argv[1])(sys.argv[2]))"
 BOUND_S = 280.0
 OURS = ("PYTHONPATH", "PYTHONHOME", "PYTEST_", "VIRTUAL_ENV")

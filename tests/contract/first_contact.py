@@ -16,8 +16,8 @@ from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind
 from tests import preloaded
 from tests.contract.pve_served import Served
 from tests.contract.pve_site import LOOPBACK, SiteNode
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 BOUND_S = 240
 Request = tuple[str, str, frozenset[str]]
 """Method, path below the API's root, and the names of the parameters."""

@@ -12,15 +12,15 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
-from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
 
+from tests.support.paths import SHARED
 from tests.unit.drivers.tls_server import Asked, Reply
 
-CONTRACT = Path(__file__).parents[3] / "shared" / "contracts" / "maas"
+CONTRACT = SHARED / "contracts/maas"
 EXCHANGES_FILE = CONTRACT / "real-responses-all.json"
 SCHEMA_FILE = CONTRACT / "openapi-3.6.5.json"
 BASE = "/MAAS/api/2.0/"

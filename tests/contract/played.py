@@ -17,10 +17,11 @@ from blackstart.collect.host.boot import SECTIONS
 from blackstart.rack.standins.pve.node import make_node
 from tests.contract.pve_served import served
 from tests.contract.pve_site import MemoryRuntime, SiteNode, make_site_node, members_file
+from tests.support.paths import ROOT
 from tests.unit.drivers import sshd
 
 PLAYER = Path(__file__).with_name("played_host.py")
-HEALTHY = Path(__file__).parents[1] / "unit/boots/healthy.txt"
+HEALTHY = ROOT / "tests/unit/boots/healthy.txt"
 STATE = {
     "user": "0",
     "journal": "a line",

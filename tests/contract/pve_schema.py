@@ -10,10 +10,11 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
-CONTRACTS = Path(__file__).parents[3] / "shared/contracts/proxmox"
+from tests.support.paths import SHARED
+
+CONTRACTS = SHARED / "contracts/proxmox"
 SCHEMA_FILE = CONTRACTS / "apidata-9.1.json"
 CAPTURES = CONTRACTS / "captures"
 ABSENT = f"the vendor's recorded answers are not here ({CONTRACTS})"

@@ -18,9 +18,10 @@ import requests
 from blackstart.clusters.kinds.longhorn import KIND
 from blackstart.drivers.kubectl import KUBECONFIGS
 from tests.contract.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
+from tests.support.paths import ROOT
 from tests.unit.clusters.longhorn_objects import NAMESPACE, SITUATIONS
 
-RECORDED = Path(__file__).parents[1] / "unit/clusters/recorded/longhorn"
+RECORDED = ROOT / "tests/unit/clusters/recorded/longhorn"
 
 
 def record(plane: ControlPlane, name: str) -> None:

@@ -13,7 +13,6 @@ import pytest
 
 from blackstart.loader.inventory import load
 from tests.contract.first_contact import (
-    ROOT,
     Asked,
     Request,
     blackstart,
@@ -23,6 +22,7 @@ from tests.contract.first_contact import (
 )
 from tests.contract.pve_schema import Schema
 from tests.contract.pve_site import SiteNode, members_file
+from tests.support.paths import ROOT
 from tests.unit.cli.first_contact import typed
 
 NODE_REBOOT = "test_node_reboot.py"

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from pathlib import Path
 
 import pytest
 import requests
@@ -27,10 +26,11 @@ from tests.contract.test_k3s_standin import (
     VERSION_INFO,
     fits,
 )
+from tests.support.paths import ROOT
 from tests.unit.drivers.sshd import free_port
 from tests.unit.drivers.tls_server import Authority
 
-MANUAL = Path(__file__).parents[2] / "docs/k3s.md"
+MANUAL = ROOT / "docs/k3s.md"
 TIMES = dict.fromkeys(("lastHeartbeatTime", "lastTransitionTime"), "2026-01-01T00:00:00Z")
 pytestmark = pytest.mark.timeout(600)
 

@@ -20,9 +20,10 @@ from blackstart.model.address_rows import address_book
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import MaasFacts
+from tests.support.paths import SHARED
 from tests.unit.collect.local import LocalRunner
 
-CAPTURES = Path(__file__).parents[3] / "shared/contracts/maas/captures"
+CAPTURES = SHARED / "contracts/maas/captures"
 pytestmark = pytest.mark.skipif(not CAPTURES.is_dir(), reason="the recorded answers are not here")
 LEASED_AT = datetime(2026, 12, 22, 0, 50, tzinfo=UTC).timestamp()
 ACCESS = {"url": "http://10.77.0.5:5240/MAAS", "key": "env:KEY"}

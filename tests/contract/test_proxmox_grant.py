@@ -28,6 +28,7 @@ from tests.contract.pve_site import SiteNode
 from tests.contract.test_proxmox_look import Asking, client, full, look, node
 from tests.contract.test_pve_backups import CT, archived
 from tests.programs import needs
+from tests.support.paths import ROOT
 from tests.unit.drivers.captures import needs_captures, replay
 
 __all__ = ["client", "node"]
@@ -183,7 +184,7 @@ def test_verify_prints_the_line_of_doctor_for_every_guest_and_store(owner: Owner
 
 
 def test_the_lines_of_the_manual_are_enough(owner: Owner) -> None:
-    page = (Path(__file__).parents[2] / "docs/proxmox.md").read_text()
+    page = (ROOT / "docs/proxmox.md").read_text()
     owner.has(f"token:{TOKEN}:0:0::")
     for line in re.findall(r"(?m)^    (pveum (?:role|acl) .*)", page):
         owner.types(line.replace("blackstart@pve", USER))

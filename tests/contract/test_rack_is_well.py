@@ -30,7 +30,6 @@ from tests.unit.checks.calling import call, checks_in
 from tests.unit.invariants.site import facts as snapshot
 from tests.unit.invariants.site import seen
 
-ROOT = Path(__file__).parents[2]
 FILES = ("test_guest_boot", "test_guest_volumes", "test_storage", "test_cluster", "test_backups")
 CHECKS = checks_in(*FILES, "test_memory_headroom")
 HERE = PVE.guests_of("pve1")

@@ -10,7 +10,7 @@ from ruamel.yaml import YAML
 
 from blackstart.cli.watch import serve
 from blackstart.twin import emulator
-from tests.wheel import ROOT
+from tests.support.paths import ROOT
 
 COMPOSE = (ROOT / "compose.yaml").read_text()
 CONTAINERFILE = (ROOT / "Containerfile").read_text()

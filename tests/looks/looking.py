@@ -57,6 +57,7 @@ from blackstart.errors import Found, Malformed, Unproven
 from blackstart.hoststate.model import Directory, HostState
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import BmcFacts, HostFiles, HypervisorAndBmcFacts
+from tests.support.paths import ROOT
 from tests.unit.checks import proxmox_cases
 from tests.unit.checks.calling import call, checks_in
 from tests.unit.checks.host_boots import answers, ask, checks, well
@@ -67,7 +68,7 @@ from tests.unit.invariants.site import seen, site
 from . import dhcp, due, incus, libvirt, power
 from .tables import TABLES, joined
 
-CHECKS = Path(__file__).parents[2] / "checks"
+CHECKS = ROOT / "checks"
 Parts = Mapping[str, str]
 
 

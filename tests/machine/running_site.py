@@ -22,11 +22,12 @@ from blackstart.pace import paced
 from blackstart.rack.seed import base, files, guests
 from blackstart.rack.standins.pve import shipping
 from blackstart.rack.topology import PVE, Topology
+from tests.support.paths import ROOT
 
 from .hypervisor import START, image, seed
 from .machine import Machine, machine
 
-RACK = Path(__file__).parents[2] / "inventory/rack.yaml"
+RACK = ROOT / "inventory/rack.yaml"
 NODE = PVE.machine("pve1")
 BOOT_S = paced(300.0)
 WIRED = f"""\

@@ -6,7 +6,6 @@ import re
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from pathlib import Path
 from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
@@ -29,12 +28,13 @@ from blackstart.safety.deadman import DeadMen
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
+from tests.support.paths import ROOT
 from tests.unit.rehearsal.archives import archived_guest
 
 from .hypervisor import cut_off, hypervisor, without
 from .machine import Machine
 
-RACK = Path(__file__).parents[2] / "inventory/rack.yaml"
+RACK = ROOT / "inventory/rack.yaml"
 GUESTS = {"maas": 102, "k3s1": 114, "k3s2": 115, "k3s3": 116, "dns2": 103, "app1": 120}
 BOOT_S, UNDO_S = paced(180.0), paced(120.0)
 LEFT = """\

@@ -6,13 +6,13 @@ import sys
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 import pytest
 
+from tests.support.paths import ROOT
+
 from .machine import Machine, machine
 
-ROOT = Path(__file__).parents[2]
 SITE = """\
 site: lab
 domain: lab.test

@@ -15,10 +15,10 @@ from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import EVERYTHING, StateReader
+from tests.support.paths import ROOT
 
 from .machine import Machine, machine
 
-ROOT = Path(__file__).parents[2]
 BOUND_S = 180.0
 OWN_ETC = """
 mkdir -p /var/etc/systemd /var/lib/dpkg/updates /var/lib/dpkg/info /var/log /var/site/checks

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.paths import ROOT
 from tests.unit.drivers.sshd import SSHD, make_key
 
 from .machine import machine
 from .test_sudo import WRITABLE_ETC
 
-ROOT = Path(__file__).parents[2]
 TIMEOUT_S = 300.0
 UNIT = "blackstart-watch@lab"
 SITE = """\

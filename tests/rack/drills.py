@@ -18,8 +18,8 @@ from typing import Any
 from blackstart.loader.inventory import load
 from blackstart.replay.bench import inventory_with_changes
 from tests.rack.command import slowness
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 INVENTORY = ROOT / "inventory" / "rack.yaml"
 BOUND_S = 900.0
 """Guard, baseline, boot, the scenario's budget of 8 m, settling, and evidence: with room."""

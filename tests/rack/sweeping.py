@@ -27,7 +27,8 @@ from blackstart.safety.journal import journals, read
 from blackstart.safety.open_faults import PLANNED
 from tests.rack import kill_at
 from tests.rack.command import rack
-from tests.rack.drills import INVENTORY, ROOT
+from tests.rack.drills import INVENTORY
+from tests.support.paths import ROOT
 
 GRACE_S = 10.0
 UNIT_START_S = 15.0

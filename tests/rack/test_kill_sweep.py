@@ -18,7 +18,6 @@ from blackstart.model.verdict import Verdict
 from blackstart.rack.network import BRIDGE
 from blackstart.safety.journal import journals, read
 from tests.rack.command import eventually, rack
-from tests.rack.drills import ROOT
 from tests.rack.sweeping import (
     DRILLS,
     GRACE_S,
@@ -34,6 +33,7 @@ from tests.rack.sweeping import (
     traces,
     unrecovered,
 )
+from tests.support.paths import ROOT
 
 READY_S = 300.0
 NOBODYS_MAC = "02:00:5e:00:53:01"

@@ -14,8 +14,9 @@ import pytest
 
 from blackstart.model.libvirt_guests import LXC
 from tests.rack.command import COLD_S, on, rack, slowness, status
-from tests.rack.drills import ROOT, DrillRoom
+from tests.rack.drills import DrillRoom
 from tests.rack.typed import RESET_S, VERIFY_S, Decided, typed
+from tests.support.paths import ROOT
 
 INVENTORY = ROOT / "inventory" / "rack-libvirt.yaml"
 HOST, FILES = "kvm1", "/var/lib/extra"

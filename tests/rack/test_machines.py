@@ -18,6 +18,7 @@ from blackstart.rack.home import Home
 from blackstart.rack.topology import PVE
 from tests.rack.command import boot_id, eventually, on, rack, reachable, status, timed
 from tests.rack.inside import rack_network
+from tests.support.paths import ROOT
 
 NAS = PVE.machine("nas1")
 BMC = f"https://{NAS.bmc_address}"
@@ -100,7 +101,7 @@ def test_rack_exec_keeps_directory_and_environment_and_runs_in_the_rack_network(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLOUR", "green")
-    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
     monkeypatch.chdir(tmp_path)
     script = "pwd; echo $COLOUR; readlink /proc/self/ns/net; exit 5"
     done = rack("exec", "--", "sh", "-c", script, check=False)

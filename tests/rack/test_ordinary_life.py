@@ -27,8 +27,9 @@ from blackstart.cli.recover import halt, resume
 from blackstart.rack.record import Process
 from blackstart.safety.journal import journals, read
 from tests.rack.command import eventually, on
-from tests.rack.drills import INVENTORY, ROOT
+from tests.rack.drills import INVENTORY
 from tests.rack.sweeping import HARNESS_S, Room, traces, unrecovered
+from tests.support.paths import ROOT
 from tests.unit.safety.users import as_stranger, shared
 
 DRILL = "scenarios/test_nas_outage.py::test_nas_is_cut_off[nas1]"

@@ -23,7 +23,8 @@ from blackstart.rack.topology import PVE
 from blackstart.replay.bench import READY, inventory_with_changes
 from blackstart.safety.open_faults import open_faults
 from tests.rack.command import eventually, on, rack, slowness
-from tests.rack.drills import BOUND_S, INVENTORY, ROOT, DrillRoom
+from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom
+from tests.support.paths import ROOT
 
 FILE = "test_power_history.py"
 RESET_S = 120.0

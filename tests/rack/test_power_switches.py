@@ -25,7 +25,8 @@ from blackstart.rack import client, enter
 from blackstart.rack.topology import PVE
 from blackstart.safety.open_faults import open_faults
 from tests.rack.command import boot_id, eventually, on, reachable, slowness
-from tests.rack.drills import BOUND_S, COLOURING, INVENTORY, ROOT
+from tests.rack.drills import BOUND_S, COLOURING, INVENTORY
+from tests.support.paths import ROOT
 from tests.unit.drivers.switches.plugs import ShellyGen2, declare, serving
 
 PASSWORD = "the password of the plugs"

@@ -32,8 +32,9 @@ from blackstart.reports.drill.allure_program import (
 )
 from tests.machine.machine import Machine, machine
 from tests.rack.command import on, rack, slowness
-from tests.rack.drills import BOUND_S, INVENTORY, ROOT
+from tests.rack.drills import BOUND_S, INVENTORY
 from tests.receiver import Receiver
+from tests.support.paths import ROOT
 
 HOME = "/var/lib/site"
 KINDS = ("service", "timer")

@@ -13,8 +13,8 @@ import pytest
 
 from blackstart.rack.topology import PVE
 from tests.rack.command import on, rack
-from tests.rack.drills import ROOT
 from tests.rack.typed import VERIFY_S, Decided, Key, Typed, as_new, typed
+from tests.support.paths import ROOT
 
 __all__ = ["as_new"]
 WHOLE_S = 60.0

@@ -16,7 +16,8 @@ from typing import Any
 import pytest
 
 from tests.rack.command import COLD_S, eventually, rack
-from tests.rack.drills import COLOURING, ROOT
+from tests.rack.drills import COLOURING
+from tests.support.paths import ROOT
 
 VERIFY_S = 180.0
 """While nobody is away; a person with a site on hardware waits for some seconds."""

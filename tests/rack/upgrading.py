@@ -24,11 +24,12 @@ from blackstart.model.inventory import Inventory
 from blackstart.replay.bench import inventory_with_changes
 from tests.rack import kill_at
 from tests.rack.command import slowness
-from tests.rack.drills import COLOURING, ROOT
+from tests.rack.drills import COLOURING
 from tests.rack.fingerprinting import difference
 from tests.rack.repository import Deb, Repository, serving
 from tests.rack.sweeping import TRACES, survivors
 from tests.rack.upgrade_cases import CASES, NOTES, TAX, Offer, Side, kernel
+from tests.support.paths import ROOT
 
 SETUP_S, COMMAND_S, HEALED_S = 900.0, 3600.0, 300.0
 REPLICATED_S = 20.0

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache
-from pathlib import Path
 
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Fault
@@ -53,8 +52,9 @@ from blackstart.power.ups_shutdown import ups_shutdown
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.file_restore import restore_files
 from blackstart.rehearsal.model import Copy, Point, RestoreBatch
+from tests.support.paths import ROOT
 
-CASES = Path(__file__).parents[1] / "cases"
+CASES = ROOT / "tests/cases"
 UNITS = {
     "box": "docker.service",
     "dns1": "named.service",

@@ -11,8 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from tests import preloaded
-
-ROOT = Path(__file__).parents[2]
+from tests.support.paths import ROOT
 
 
 @dataclass(frozen=True)

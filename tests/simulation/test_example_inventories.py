@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from .running import ROOT, run
+from tests.simulation.running import run
+from tests.support.paths import ROOT
 
 SITES = ROOT / "tests/sites"
 INVENTORIES = [

@@ -3,8 +3,8 @@
 import re
 
 from blackstart.loader.inventory import parse
-
-from .running import ROOT, run
+from tests.simulation.running import run
+from tests.support.paths import ROOT
 
 DEMO = ROOT / "inventory/rack-demo.yaml"
 

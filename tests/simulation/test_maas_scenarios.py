@@ -17,11 +17,11 @@ from blackstart.model.inventory import Inventory
 from blackstart.plugin.targets import SERVING
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from tests.support.paths import ROOT
 
 from .drilling import Harness
 from .families import CASES
 
-ROOT = Path(__file__).parents[2]
 Scenario = Callable[[Drill, str], None]
 
 

@@ -10,11 +10,12 @@ import pytest
 from blackstart.drill import DrillFailed
 from blackstart.loader.inventory import load
 from blackstart.simulation.world import World
+from tests.support.paths import ROOT
 
 from .drilling import Harness
 from .families import CASES
 
-SCENARIO = runpy.run_path(str(Path(__file__).parents[2] / "scenarios/test_nas_outage.py"))[
+SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_nas_outage.py"))[
     "test_nas_is_away_while_a_client_boots"
 ]
 

@@ -23,11 +23,11 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.simulation import world as simulation
 from blackstart.simulation.host import Unit
 from blackstart.simulation.world import World
+from tests.support.paths import ROOT
 
 from .drilling import Harness
 from .families import CASES, promises
 
-ROOT = Path(__file__).parents[2]
 BOTH = {"protocols": ["nfs", "smb"], "max_duration": "10m"}
 
 

@@ -21,11 +21,11 @@ from blackstart.model.undo import Redeploy
 from blackstart.safety.journal import FILE_NAME, Journal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.world import Lies, World
+from tests.support.paths import ROOT
 
 from .drilling import Harness
 from .families import fault_of, site_for
 
-ROOT = Path(__file__).parents[2]
 RELEASED = ROOT / "tests/released"
 FAMILY_COUNTS = {"5f579ac": 16, "5cc2fd6e": 21, "befa9636": 27}
 

@@ -18,12 +18,13 @@ from blackstart.rehearsal import copy_inspection as copy_look
 from blackstart.rehearsal.faults import restore_and_start_guests
 from blackstart.rehearsal.model import RestoreBatch
 from blackstart.simulation.world import World
+from tests.support.paths import ROOT
 
 from .copying import CUT_OFF, LiesOfCopies
 from .drilling import Harness
 from .families import copies, shared_site
 
-SCENARIOS = Path(__file__).parents[2] / "scenarios"
+SCENARIOS = ROOT / "scenarios"
 SCENARIO = runpy.run_path(str(SCENARIOS / "test_restore.py"))
 LOST = runpy.run_path(str(SCENARIOS / "test_node_lost.py"))
 TURN = RestoreBatch(host="a1", copies=copies("box", "dns1"))

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 import pytest
 
 from blackstart.plugin.simulated import NOTHING_PROVEN
-
-from .running import ROOT, Ran, run, start
+from tests.simulation.running import Ran, run, start
+from tests.support.paths import ROOT
 
 RACK = f"--inventory={ROOT}/inventory/rack.yaml"
 FAILING = "scenarios/worlds/a-guest-stays-off.yaml"

@@ -19,10 +19,11 @@ from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import World
+from tests.simulation.running import run
+from tests.support.paths import ROOT
 
 from .drilling import Harness
 from .families import shared_site
-from .running import ROOT, run
 from .site import site_of
 
 

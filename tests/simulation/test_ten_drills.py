@@ -27,7 +27,8 @@ from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
 from blackstart.runtime import location
 from tests import preloaded
 from tests.receiver import Receiver
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import inventory_text
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 CONFTEST = f"""

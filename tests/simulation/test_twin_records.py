@@ -40,10 +40,11 @@ from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 from blackstart.twin.site.record import record_failed_boot
+from tests.simulation.running import run
+from tests.support.paths import ROOT
 
 from .drilling import Harness
 from .families import promises, shared_site
-from .running import ROOT, run
 from .site import site_of, twins_of
 
 SITE = shared_site()

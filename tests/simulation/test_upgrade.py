@@ -37,12 +37,13 @@ from blackstart.reports.evidence.page import page
 from blackstart.simulation.world import World
 from blackstart.upgrades.jobs import SHELL
 from blackstart.upgrades.model import Image, Package, Upgrade
+from tests.support.paths import ROOT
 
 from .copying import LiesOfCopies
 from .drilling import Harness
 from .families import copies, shared_site
 
-SCENARIO = runpy.run_path(str(Path(__file__).parents[2] / "scenarios/test_upgrade.py"))
+SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_upgrade.py"))
 BOOT_S, UPGRADE_S = 60.0, 100.0
 OLD, NEW = (f"sha256:{digit * 64}" for digit in "12")
 APP = Package(

@@ -6,15 +6,15 @@ import json
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from blackstart import pace
 from blackstart.loader.inventory import load
 from blackstart.model.pacing import scale_for_slow_hosts
+from tests.support.paths import ROOT
 
-RACK = Path(__file__).parents[2] / "inventory/rack.yaml"
+RACK = ROOT / "inventory/rack.yaml"
 # Modules whose bounds a drill on the rack meets, and one bound of each.
 BOUNDS = {
     "blackstart.collect.circumstances": "COMMAND_S",

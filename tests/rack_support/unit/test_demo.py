@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from click.testing import CliRunner
 
@@ -13,10 +11,11 @@ from blackstart.rack import cli, host
 from blackstart.rack.demo.drills import DEFECTS, DRILLS, INVENTORY
 from blackstart.rack.seed import corosync, dns
 from blackstart.rack.topology import DEMO, PVE
+from tests.support.paths import ROOT
 
 
 def test_inventory_declares_the_machines_and_guests_of_the_topology():
-    site = load(Path(__file__).parents[3] / INVENTORY)
+    site = load(ROOT / INVENTORY)
     assert (site.site, site.rack) == (DEMO.site, DEMO.name)
     assert {name: node.address for name, node in site.nodes.items()} == {
         machine.name: machine.address for machine in DEMO.machines

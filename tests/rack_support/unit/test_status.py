@@ -6,7 +6,6 @@ import json
 import subprocess
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -20,7 +19,6 @@ from blackstart.rack.status import Status, add_applied_drift
 from blackstart.rack.topology import PVE
 from tests.shipped import RACK
 
-ROOT = Path(__file__).parents[3]
 ENTRY = Record("pve", "/clone", "/home", "ready")
 REPEATED = {PVE.machine("pve1").address: "maas\nk3s1\nmaas\n"}
 """What the machines have noted of guests' starts."""

@@ -16,8 +16,9 @@ from blackstart.rack.seed import dns as zones
 from blackstart.rack.topology import LIBVIRT, Guest
 from tests import programs
 from tests.rights import need_namespaces
+from tests.support.paths import ROOT
 
-INVENTORY = load(Path(__file__).parents[3] / "inventory/rack-libvirt.yaml")
+INVENTORY = load(ROOT / "inventory/rack-libvirt.yaml")
 HOSTS = tuple(it for it in LIBVIRT.machines if it.role == "libvirt")
 
 

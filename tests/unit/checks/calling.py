@@ -6,11 +6,12 @@ import importlib.util
 import inspect
 from collections.abc import Callable, Container, Mapping
 from functools import cache
-from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-CHECKS = Path(__file__).parents[3] / "checks"
+from tests.support.paths import ROOT
+
+CHECKS = ROOT / "checks"
 
 
 @cache

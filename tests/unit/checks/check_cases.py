@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -26,6 +25,7 @@ from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.plugin import looking as pytest_facts
 from tests.looks import power
 from tests.looks.looking import Look, _host
+from tests.support.paths import ROOT
 from tests.unit.checks import test_backups as backups
 from tests.unit.checks import test_cluster as clusters
 from tests.unit.checks import test_guest_network as networks
@@ -288,7 +288,7 @@ HERE: Mapping[str, Sequence[Given]] = {
 
 @cache
 def _looks() -> tuple[Look, ...]:
-    files = sorted((Path(__file__).parents[2] / "looks/hosts").glob("*.look"))
+    files = sorted((ROOT / "tests/looks/hosts").glob("*.look"))
     return tuple(look for path in files for look in Look.all(path))
 
 

@@ -6,7 +6,6 @@ import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -16,10 +15,11 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
+from tests.support.paths import ROOT
 from tests.unit.checks.calling import CHECKS, checks_in
 from tests.unit.invariants.site import site
 
-BOOTS = Path(__file__).parents[1] / "boots"
+BOOTS = ROOT / "tests/unit/boots"
 _site = cache(site)
 
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.paths import ROOT
 from tests.unit.invariants.site import document
 from tests.unit.model.guest_addresses import MAAS
-from tests.unit.plugin.test_plugin import ROOT
 from tests.unit.support import inner
 
 CONFTEST = """

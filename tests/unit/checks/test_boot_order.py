@@ -11,10 +11,11 @@ import pytest
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs
 from blackstart.model.proxmox_facts import StorageDefinition
+from tests.support.paths import ROOT
 from tests.unit.graph import sites
 from tests.unit.graph.sites import by_name, inputs, lost, seen, unreadable, with_fstab, with_guest
 from tests.unit.plugin.test_plugin import CONFTEST as SIMULATED
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 
 CONFTEST = """

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.finding import Breaks, Severity
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 CATALOGUE = ROOT / "docs/checks-catalogue.md"
 MODULES = {path.stem: ast.parse(path.read_text()) for path in sorted(ROOT.glob("checks/test_*.py"))}
 HEAD = """\

@@ -10,10 +10,10 @@ import pytest
 
 from blackstart.model.facts import SiteFacts
 from blackstart.model.readiness import HypervisorAndBmcFacts
+from tests.support.paths import ROOT
 from tests.unit.checks import proxmox_site as well
 from tests.unit.checks.proxmox_cases import guest_facts, nothing_seen
 from tests.unit.invariants.site import seen
-from tests.unit.plugin.test_plugin import ROOT
 from tests.unit.support import inner
 
 FILES = (

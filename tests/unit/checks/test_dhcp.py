@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.facts import Observed
+from tests.support.paths import ROOT
 from tests.unit.checks.test_k3s import CONFTEST
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 
 Offers = dict[str, Observed[tuple[str, ...]]]

@@ -10,9 +10,10 @@ import pytest
 from blackstart.model.subjects import hosts_with_ssh_login
 from blackstart.plugin.checks import FINDINGS
 from tests.simulation.inventories import small_site
+from tests.support.paths import ROOT
 from tests.unit.checks.host_boots import SUBJECTS, checks, well
 from tests.unit.invariants.site import document
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 
 CONFTEST = """

@@ -11,7 +11,8 @@ import pytest
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 
 CONFTEST = """

@@ -11,11 +11,12 @@ import pytest
 from blackstart.drivers.maas.answers import parse_rack_controllers
 from blackstart.model.facts import unknown_record
 from blackstart.model.maas_facts import MaasFacts, RackController, RackService
+from tests.support.paths import ROOT
 from tests.unit.checks.test_k3s import CONFTEST
 from tests.unit.drivers.dhcpd_files import RECORDED
 from tests.unit.invariants.site import seen
 from tests.unit.model.maas_site import IMAGE, LAN, WELL, rack
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 
 QUIET = WELL.model_copy(update={"auto_imports_images": seen(False, "maas config")})

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.facts import HostFacts, Observed, unknown_record
+from tests.support.paths import ROOT
 from tests.unit.checks.test_k3s import CONFTEST
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.support import inner
 
 FIRST, SECOND = "c1f9a1c0-0000-4000-8000-000000000001", "c1f9a1c0-0000-4000-8000-000000000002"

@@ -10,12 +10,12 @@ import pytest
 from blackstart.drivers.absent import NoGuestControl
 from blackstart.model.finding import FINDINGS
 from blackstart.model.inventory import Inventory
+from tests.support.paths import ROOT
 from tests.unit.checks import test_libvirt as libvirt
 from tests.unit.checks.calling import CHECKS
 from tests.unit.checks.host_boots import well
 from tests.unit.checks.test_host_run import CONFTEST
 from tests.unit.invariants.site import document, facts, seen
-from tests.unit.plugin.test_plugin import ROOT
 from tests.unit.support import inner
 
 POWER = {"power_returns": {"until": "2999-01-01", "seen": "its firmware"}}

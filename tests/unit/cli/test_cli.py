@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import subprocess
 import sys
-from pathlib import Path
 
 import click
 import pytest
@@ -14,6 +13,7 @@ from rich.console import Console
 from blackstart.cli.main import COMMANDS, blackstart, main
 from blackstart.cli.verify import verify
 from blackstart.errors import UsageError
+from tests.support.paths import ROOT
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ HEAVY = {"matplotlib", "networkx", "pydantic", "paramiko", "sushy", "proxmoxer",
 IDLE = {"rich", "difflib", "cryptography", "requests", "httpx", "_pytest"}
 IDLE |= {f"blackstart.drivers.{name}" for name in ("base", "sections", "hypervisors")}
 """What is of no use for an inventory without a problem."""
-RACK = Path(__file__).parents[3] / "inventory/rack.yaml"
+RACK = ROOT / "inventory/rack.yaml"
 CONNECT = "import blackstart.connect.wiring; getattr(blackstart, 'setup_module', None)"
 """As a run of checks, for which pytest looks into the package."""
 RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_mode=False)"

@@ -14,6 +14,7 @@ from blackstart.model.printable import printable
 from blackstart.plugin import PYTEST_SEQUENCES
 from blackstart.ui.console import Console
 from blackstart.ui.streams import FilteredStream
+from tests.support.paths import ROOT
 from tests.unit.cli.test_verify import Home
 from tests.unit.support import inner
 
@@ -65,7 +66,7 @@ def test_control_character_filter_keeps_the_colour_and_redraw_sequences_of_pytes
 
 
 def test_no_module_creates_a_rich_console_without_the_control_character_filter() -> None:
-    files = (Path(__file__).parents[3] / "blackstart").rglob("*.py")
+    files = (ROOT / "blackstart").rglob("*.py")
     texts = {file.name: file.read_text() for file in files}
     plain = re.compile(r"(?s)from rich\.console import [^\n]*\bConsole\b.*\bConsole\(")
     assert [name for name, text in texts.items() if plain.search(text)] == []

@@ -22,7 +22,7 @@ from blackstart.rack.errors import RackError
 from blackstart.rack.location import RackLocation
 from blackstart.runtime.location import HERE, Location
 from blackstart.runtime.signals import ENDS
-from tests.rack.drills import ROOT
+from tests.support.paths import ROOT
 
 REVERTING = """
 import pathlib, signal, sys, time

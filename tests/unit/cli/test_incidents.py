@@ -15,7 +15,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.rack import host, record
 from blackstart.rack.record import Record
 from blackstart.replay.records import replay_digest
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import inventory_text
 from tests.unit.replay import drifts
 
 RACK = str(ROOT / "inventory/rack.yaml")

@@ -15,7 +15,8 @@ from blackstart.cli import init as cli_init
 from blackstart.cli.init import init
 from blackstart.rack import enter
 from tests import preloaded
-from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
 from tests.unit.support import inner
 
 
@@ -32,7 +33,7 @@ def test_folder_created_by_init_prints_its_drill_plan_without_a_running_test_lab
     done = subprocess.run(
         [preloaded.executable(), "-m", "pytest", "--plan", "-p", "no:cacheprovider"],
         cwd=tmp_path,
-        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])},
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,
         text=True,
         timeout=inner.BOUND_S,

@@ -9,8 +9,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from blackstart.cli.inventory import inventory
+from tests.support.paths import ROOT
 
-RIGHT = Path(__file__).parents[1] / "inventories" / "right.yaml"
+RIGHT = ROOT / "tests/unit/inventories/right.yaml"
 
 
 def check(*arguments: str) -> Result:

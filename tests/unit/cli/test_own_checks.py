@@ -12,8 +12,9 @@ import pytest
 from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, deduplicate_findings
 from blackstart.model.verdict import Verdict
 from blackstart.runtime.shipped import PACKAGE, shipped_argument
+from tests.support.paths import ROOT
 from tests.unit.drivers import sshd
-from tests.unit.plugin.test_plugin import CONFTEST, ROOT, SCENARIO, inventory_text
+from tests.unit.plugin.test_plugin import CONFTEST, SCENARIO, inventory_text
 from tests.unit.support import inner
 
 CHECK = '''

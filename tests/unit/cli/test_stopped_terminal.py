@@ -11,7 +11,8 @@ import threading
 import time
 from pathlib import Path
 
-from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
 
 SCENARIO = """
 import os, termios

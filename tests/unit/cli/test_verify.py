@@ -37,7 +37,8 @@ from blackstart.verification.checks import (
 from tests import preloaded
 from tests.simulation.drilling import Harness
 from tests.simulation.inventories import small_site
-from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
 from tests.unit.support import inner
 
 FEW = """

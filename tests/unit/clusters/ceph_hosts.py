@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from pathlib import Path
 
-RECORDINGS = Path(__file__).parents[2] / "sites" / "common"
+from tests.support.paths import ROOT
+
+RECORDINGS = ROOT / "tests/sites/common"
 HOSTS = ("pve1", "pve2", "pve3")
 NO_KEYRING = "[errno 95] error connecting to the cluster\nexit 1"
 TIMEOUT = "exit 124"

@@ -17,11 +17,11 @@ from blackstart.collect.host import boot
 from blackstart.collect.host.subject import Subject
 from blackstart.drivers.sections import Section
 from blackstart.upgrades import collect as due
+from tests.support.paths import ROOT, TESTS
 
 from .line_kinds import accepted_kinds, printed_words
 
 PACKAGE = Path(blackstart.__file__).parent
-TESTS = Path(__file__).parents[2]
 SCRIPTS = [it for it in PACKAGE.rglob("*.sh") if "rack" not in it.relative_to(PACKAGE).parts]
 _DPKG_STATES = "config-files not-installed triggers-awaited triggers-pending"
 
@@ -149,7 +149,7 @@ def test_no_case_supplies_a_kind_that_the_section_does_not_print() -> None:
     for path in (
         *TESTS.rglob("*.look"),
         *TESTS.glob("sites/**/*.txt"),
-        *TESTS.glob("unit/boots/*"),
+        *(ROOT / "tests/unit/boots").glob("*"),
     ):
         for part in re.split(r"^(?=== |====$)", path.read_text(), flags=re.MULTILINE):
             title, _, text = part.partition("\n")

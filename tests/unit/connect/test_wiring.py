@@ -16,9 +16,10 @@ from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
+from tests.support.paths import ROOT
 from tests.unit.drivers.sshd import free_port
 
-RACK = Path(__file__).parents[3] / "inventory" / "rack.yaml"
+RACK = ROOT / "inventory/rack.yaml"
 
 
 @pytest.fixture

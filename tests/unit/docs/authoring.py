@@ -26,10 +26,10 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import Record
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.plugin import scenarios, targets
+from tests.support.paths import ROOT
 
 from .public import HELPERS, exported_names
 
-ROOT = Path(__file__).parents[3]
 PAGE = ROOT / "docs/write.md"
 API_PAGE = ROOT / "docs/api.md"
 HELPERS_PAGE = ROOT / "docs/helpers.md"

@@ -12,6 +12,7 @@ import pytest
 from blackstart.cli.main import COMMANDS
 from blackstart.model.fault_table import SHIPPED
 from blackstart.safety.guard import GUARDS
+from tests.support.paths import ROOT
 
 from .authoring import (
     API_PAGE,
@@ -25,7 +26,6 @@ from .authoring import (
 )
 from .reference import commands_page, inventory_page, worlds_page
 
-ROOT = Path(__file__).parents[3]
 PAGES = [
     *sorted(ROOT.glob("*.md")),
     ROOT / "benchmarks/README.md",

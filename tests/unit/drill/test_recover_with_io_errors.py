@@ -19,6 +19,7 @@ from blackstart.simulation.world import Lies, World
 from blackstart.ui.output import BackgroundPrinter
 from tests.simulation.drilling import Harness, Watcher
 from tests.simulation.families import shared_site
+from tests.support.paths import ROOT
 from tests.unit.drill.test_recover import broken
 
 NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
@@ -137,7 +138,7 @@ def talking(stdout: int) -> subprocess.CompletedProcess[bytes]:
         stderr=subprocess.PIPE,
         timeout=300,
         check=False,
-        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])},
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
     )
 
 
@@ -190,7 +191,7 @@ with BackgroundPrinter() as aside:
         [sys.executable, "-c", script],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
-        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])},
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
     ) as child:
         assert child.stdout is not None
         assert child.stderr is not None

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.support.paths import SHARED
+
 from .tls_server import Reply
 
-CAPTURES = Path(__file__).parents[4] / "shared" / "contracts" / "proxmox" / "captures"
+CAPTURES = SHARED / "contracts/proxmox/captures"
 MISSING = f"no recorded answers of the real API at {CAPTURES}"
 needs_captures = pytest.mark.skipif(not CAPTURES.is_dir(), reason=MISSING)
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
-RECORDED = Path(__file__).parents[4] / "shared" / "contracts" / "maas"
+from tests.support.paths import SHARED
+
+RECORDED = SHARED / "contracts/maas"
 needs_recorded = pytest.mark.skipif(
     not RECORDED.is_dir(), reason=f"no recorded files of the real dhcpd at {RECORDED}"
 )

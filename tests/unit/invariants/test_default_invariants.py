@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Address
-from pathlib import Path
 
 import pytest
 
@@ -11,7 +10,6 @@ from blackstart.invariants import default_invariants
 from blackstart.model.inventory import Inventory, VirtualAddress
 from tests.shipped import RACK
 
-ROOT = Path(__file__).parents[3]
 ALL = {
     "guests-boot": {"guests": {}},
     "names-resolve": {"dns": None},

@@ -18,10 +18,10 @@ from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.inventory import load, parse
 from blackstart.model import fault_table
 from blackstart.model.inventory import Inventory
+from tests.support.paths import ROOT
 from tests.unit.support.any_text import CHARACTERS
 
-HERE = Path(__file__).parents[1] / "inventories"
-ROOT = Path(__file__).parents[3]
+HERE = ROOT / "tests/unit/inventories"
 RIGHT = (HERE / "right.yaml").read_text()
 
 

@@ -14,9 +14,9 @@ from ruamel.yaml import YAML
 from blackstart.cli.inventory import inventory
 from blackstart.loader.inventory import load
 from blackstart.loader.schema import json_schema
+from tests.support.paths import ROOT
 from tests.unit.docs.reference import inventory_page
 
-ROOT = Path(__file__).parents[3]
 SHIPPED = sorted([*ROOT.glob("inventory/*.yaml"), *ROOT.glob("tests/unit/inventories/*.yaml")])
 
 

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from blackstart.loader.inventory import load, parse
 from blackstart.rack.network import BRIDGE
 from blackstart.rack.seed import hypervisor
 from blackstart.rack.topology import PVE
 from tests.shipped import RACK
-
-ROOT = Path(__file__).parents[3]
+from tests.support.paths import ROOT
 
 
 class TestTheRacksInventory:

@@ -21,10 +21,10 @@ from blackstart.reports.findings import book
 from blackstart.reports.history.verifications import read_log, read_result
 from blackstart.upgrades.store import load_state, save_state
 from blackstart.verification.memory import read_memory, update_memory
+from tests.support.paths import ROOT
 from tests.unit.twin import states
 from tests.unit.verification.test_evidence import accept, failure, recorded, run
 
-ROOT = Path(__file__).parents[3]
 REAL_SITE = ROOT.parent / "shared/released/776cf72b"
 REAL_CLUSTER = ROOT.parent / "shared/released/524ef6c2"
 WATCH, FINDINGS = Path("reports/watch/home.json"), Path("reports/findings/home.json")

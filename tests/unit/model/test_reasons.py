@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from blackstart.model.reasons import Reason
+from tests.support.paths import ROOT
 
-PAGE = Path(__file__).parents[3] / "docs/faults.md"
+PAGE = ROOT / "docs/faults.md"
 HEAD = "| judgement | verdict | meaning |\n|---|---|---|\n"
 
 

@@ -25,10 +25,11 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.shipped import resolve_shipped
+from tests.support.paths import ROOT
 from tests.unit.reports.drill_directory import WALL, Story, make, nginx_back
 
 TODAY = date(2026, 3, 1)
-DOCS = Path(__file__).parents[3] / "docs"
+DOCS = ROOT / "docs"
 DASHBOARD, ALERTS, MANUAL = DOCS / "grafana.json", DOCS / "alerts.yaml", DOCS / "monitoring.md"
 LATE = Judgement(name="services", target="web", verdict=Verdict.FAIL, reason="no answer")
 LONG = Strength(values={"duration": 300.0})

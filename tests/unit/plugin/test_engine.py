@@ -26,9 +26,9 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
 from blackstart.plugin import census, engine
+from tests.support.paths import ROOT
 from tests.unit.drivers import sshd
 
-ROOT = Path(__file__).parents[3]
 HOSTS_OF_SITE = {"box": "127.0.0.1", "store": "127.0.0.2", "router": "127.0.0.3"}
 BOUND_S = 120.0
 

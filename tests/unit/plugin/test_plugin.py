@@ -14,9 +14,8 @@ from blackstart.faults.own import custom_fault
 from blackstart.model import fault_table
 from blackstart.safety.terms import unused_path
 from tests.simulation.inventories import small_site
+from tests.support.paths import ROOT
 from tests.unit.support import inner
-
-ROOT = Path(__file__).parents[3]
 
 CONFTEST = """
 import pytest

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from blackstart.drill import Drill
@@ -11,6 +9,7 @@ from blackstart.drill.scenario_lint import lint_scenario
 from blackstart.model.inventory import Inventory
 from blackstart.rack import enter
 from tests.simulation.inventories import small_site
+from tests.support.paths import ROOT
 from tests.unit.plugin.test_plugin import inventory_text, run
 
 HEAD = """
@@ -166,7 +165,7 @@ def test_a_plan_without_a_rack_shows_what_is_wrong_with_its_scenarios(
 
 def _shipped() -> dict[str, object]:
     """Every scenario that comes with blackstart."""
-    root = Path(__file__).parents[3] / "scenarios"
+    root = ROOT / "scenarios"
     found: dict[str, object] = {}
     for path in sorted(root.glob("test_*.py")):
         names: dict[str, object] = {"__name__": path.stem}

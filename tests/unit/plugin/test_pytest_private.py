@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.plugin import pytest_private
+from tests.support.paths import ROOT
 from tests.unit.plugin.test_plugin import run
 
-ROOT = Path(__file__).parents[3]
 PRIVATE = re.compile(r"\b_[a-z]\w*")
 IN_STANDARD_LIBRARY = {"_getframe", "_exit", "_replace", "_asdict", "_fields"}
 

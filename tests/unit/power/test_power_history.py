@@ -25,6 +25,7 @@ from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, site_for
 from tests.simulation.site import site_of
+from tests.support.paths import ROOT
 
 FAMILY = "power-history"
 
@@ -119,7 +120,7 @@ def test_mains_outage_drill_passes_and_stops_no_machine_when_the_battery_covers_
 
 
 def test_short_outage_scenario_fails_only_if_a_node_shuts_down(tmp_path: Path) -> None:
-    file = Path(__file__).parents[3] / "scenarios/test_power_history.py"
+    file = ROOT / "scenarios/test_power_history.py"
     scenario = runpy.run_path(str(file))["test_short_outage"]
 
     def run(name: str) -> None:

@@ -18,10 +18,11 @@ from blackstart.power import page, report
 from blackstart.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.power.picture import render_svg_file
 from blackstart.power.setup import build_power_setup
+from tests.support.paths import ROOT
 from tests.unit.power.power_sites import HEALTHY, VALUES
 
 UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
-RELEASED = Path(__file__).parents[2] / "released/befa9636/reports/power/rack.json"
+RELEASED = ROOT / "tests/released/befa9636/reports/power/rack.json"
 HOST_KEYS = {
     name: Cause(name, f"the host key of {name} is unknown", f"add {name} to known_hosts")
     for name in ("pve1", "pve2")

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import ast
 import re
-from pathlib import Path
 
 import pytest
 
 from blackstart._compat.table import FIXTURES
+from tests.support.paths import ROOT
 from tests.unit.docs.public import HELPERS, MODULES, exported_names
 
-ROOT = Path(__file__).parents[3]
 FOLDERS = ("checks", "scenarios", "blackstart/starter")
 PAGES = ("README.md", "docs/write.md")
 

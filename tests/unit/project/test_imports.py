@@ -13,7 +13,9 @@ from importlib.metadata import packages_distributions
 from itertools import chain
 from pathlib import Path
 
-ROOT = Path(__file__).parents[3] / "blackstart"
+from tests.support.paths import ROOT
+
+PACKAGE = ROOT / "blackstart"
 
 ORDER = """
     linux _compat pace runtime
@@ -54,7 +56,7 @@ def statements(path: Path) -> tuple[ast.Import | ast.ImportFrom, ...]:
 
 
 def imports(path: Path) -> set[str]:
-    package = ["blackstart", *path.relative_to(ROOT).parts[:-1]]
+    package = ["blackstart", *path.relative_to(PACKAGE).parts[:-1]]
     found: set[str] = set()
     for node in statements(path):
         if isinstance(node, ast.Import):
@@ -72,8 +74,8 @@ def imports(path: Path) -> set[str]:
 # What comes with the package and is no part of it: what an owner begins with, what pytest runs.
 FILES = sorted(
     path
-    for path in ROOT.rglob("*.py")
-    if path.relative_to(ROOT).parts[0] not in {"starter", "scenarios", "checks", "incidents"}
+    for path in PACKAGE.rglob("*.py")
+    if path.relative_to(PACKAGE).parts[0] not in {"starter", "scenarios", "checks", "incidents"}
 )
 
 
@@ -83,7 +85,7 @@ def allowed(part: str) -> set[str]:
 
 
 def mistakes(path: Path) -> Iterator[str]:
-    part = part_of(".".join(path.relative_to(ROOT.parent).with_suffix("").parts))
+    part = part_of(".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts))
     if part in ABOVE_ALL:
         wrong = imports(path) & {"rack"}
     elif part in ORDER:
@@ -92,7 +94,7 @@ def mistakes(path: Path) -> Iterator[str]:
         yield f"{part} has no place in the order yet; give it one here"
         return
     if wrong:
-        yield f"{path.relative_to(ROOT)} must not import {sorted(wrong)}"
+        yield f"{path.relative_to(PACKAGE)} must not import {sorted(wrong)}"
 
 
 def test_a_part_imports_only_what_is_below_it() -> None:
@@ -102,11 +104,11 @@ def test_a_part_imports_only_what_is_below_it() -> None:
 
 
 def test_twins_import_nothing_from_rehearsals() -> None:
-    assert [path for path in (ROOT / "twin").rglob("*.py") if "rehearsal" in imports(path)] == []
+    assert [path for path in (PACKAGE / "twin").rglob("*.py") if "rehearsal" in imports(path)] == []
 
 
 def test_an_import_the_wrong_way_would_be_seen() -> None:
-    assert "rack" in imports(ROOT / "connect/locate.py")
+    assert "rack" in imports(PACKAGE / "connect/locate.py")
     assert [part for part in ORDER if "rack" in allowed(part)] == ["rack", "locate"]
     assert "drivers" not in allowed("checking")
 
@@ -120,9 +122,9 @@ def test_an_import_is_seen_in_any_block(tmp_path: Path) -> None:
 
 def test_nobody_imports_the_rack_by_its_name_as_a_text() -> None:
     naming = {
-        str(path.relative_to(ROOT))
+        str(path.relative_to(PACKAGE))
         for path in FILES
-        if "rack" not in path.relative_to(ROOT).parts and "blackstart.rack" in path.read_text()
+        if "rack" not in path.relative_to(PACKAGE).parts and "blackstart.rack" in path.read_text()
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Constant) and str(node.value).startswith("blackstart.rack")
     }
@@ -139,13 +141,13 @@ WITH_ANOTHER = {
 
 def test_what_is_imported_is_required_and_nothing_else() -> None:
     """A new environment has what the package requires, and each takes time and space there."""
-    project = tomllib.loads((ROOT.parent / "pyproject.toml").read_text())["project"]
+    project = tomllib.loads((PACKAGE.parent / "pyproject.toml").read_text())["project"]
     optional = chain(*project["optional-dependencies"].values())
     required, extra = map(set, (map(_name, project["dependencies"]), map(_name, optional)))
     distributions = packages_distributions()
     imported = {
         WITH_ANOTHER.get(name, name)
-        for path in ROOT.rglob("*.py")
+        for path in PACKAGE.rglob("*.py")
         if "starter" not in path.parts
         for module in _modules(path) - sys.stdlib_module_names - {"blackstart"}
         for name in map(_name, distributions.get(module, [module]))
@@ -184,7 +186,7 @@ def module_imports(path: Path, modules: set[str]) -> set[str]:
 
 def test_no_module_is_part_of_an_import_cycle() -> None:
     paths = {
-        ".".join(path.relative_to(ROOT.parent).with_suffix("").parts).removesuffix(
+        ".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts).removesuffix(
             ".__init__"
         ): path
         for path in FILES
@@ -195,6 +197,6 @@ def test_no_module_is_part_of_an_import_cycle() -> None:
 
 
 def test_the_architecture_page_names_every_package() -> None:
-    page = (ROOT.parent / "docs/architecture.md").read_text()
-    packages = [path.parent.name for path in ROOT.glob("*/__init__.py")]
+    page = (PACKAGE.parent / "docs/architecture.md").read_text()
+    packages = [path.parent.name for path in PACKAGE.glob("*/__init__.py")]
     assert [name for name in packages if f"{name}/" not in page] == []

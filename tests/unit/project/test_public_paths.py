@@ -18,9 +18,9 @@ from blackstart import __version__, api
 from blackstart._compat.modules import moved_modules
 from blackstart._compat.table import NAMES as RENAMED
 from blackstart.drill.source import MAKERS
+from tests.support.paths import ROOT
 from tests.unit.project.test_imports import statements
 
-ROOT = Path(__file__).parents[3]
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()
 PUBLIC = {
     module: names.split()

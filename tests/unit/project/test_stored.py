@@ -27,8 +27,8 @@ from tests import preloaded
 from tests.simulation.copying import LiesOfCopies
 from tests.simulation.drilling import Harness
 from tests.simulation.families import copies, shared_site
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 RELEASED = ROOT / "tests/released"
 RELEASED_TESTS = {
     "5f579ac": 437,

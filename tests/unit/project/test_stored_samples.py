@@ -13,8 +13,8 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 SAMPLES = ROOT.parent / "shared/released"
 
 

@@ -12,8 +12,7 @@ import pytest
 
 from tests import preloaded, suites
 from tests.conftest import LONG
-
-ROOT = Path(__file__).parents[3]
+from tests.support.paths import ROOT
 
 
 def test_tox_leaves_no_file_where_the_readme_creates_its_environment() -> None:

@@ -14,7 +14,8 @@ from zipfile import ZipFile
 import pytest
 
 from tests import wheel
-from tests.unit.plugin.test_plugin import ROOT, inventory_text
+from tests.support.paths import ROOT
+from tests.unit.plugin.test_plugin import inventory_text
 
 SIMULATED = f"""
 import sys

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 from blackstart.model.finding import Breaks, Finding, Severity
@@ -12,8 +11,8 @@ from blackstart.replay.loading import Case
 from blackstart.replay.model import Drift
 from blackstart.replay.records import Drilled, Replayed, Verified
 from tests.shipped import RACK
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 KNOWN = Known.collect_names(ROOT / "checks", ROOT / "scenarios", RACK)
 EFI = ("uefi_guest_has_its_efi_disk", "k3s1")
 ONBOOT = ("guest_starts_with_its_node", "app1")

@@ -23,7 +23,7 @@ from blackstart.errors import Refusal, Unproven
 from blackstart.rack import host, record
 from blackstart.replay import bench
 from blackstart.replay.bench import RackBench
-from tests.unit.replay.drifts import ROOT
+from tests.support.paths import ROOT
 
 RACK_COMMAND = """
 import sys

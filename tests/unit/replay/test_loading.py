@@ -15,8 +15,9 @@ from blackstart.model.act import parse_act
 from blackstart.replay.bench import inventory_with_changes
 from blackstart.replay.loading import Case, cases, load, load_all, select_cases
 from tests.shipped import RACK
+from tests.support.paths import ROOT
 from tests.unit.checks.calling import CHECKS, checks_in
-from tests.unit.replay.drifts import EFI, KNOWN, ROOT, claim, document, promise
+from tests.unit.replay.drifts import EFI, KNOWN, claim, document, promise
 
 OURS = load_all(ROOT / "incidents", KNOWN)
 CASES = cases(OURS)

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from tests import preloaded
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 SCENARIOS = '''
 from dataclasses import replace
 from pathlib import Path

@@ -18,8 +18,8 @@ import pytest
 from blackstart.runtime import installation
 from blackstart.runtime.installation import REQUIREMENTS, install_command, portable_requirement
 from tests import wheel
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 COMMIT = "3f2a0c8d1e5b4a69788796a5b4c3d2e1f0a9b8c7"
 ASK = (
     "from blackstart.runtime.installation import install_command;"

@@ -14,8 +14,9 @@ from blackstart.model.facts import Observed, SiteFacts
 from blackstart.monitoring import notify as telling
 from blackstart.simulation import drivers
 from blackstart.simulation.world import World
+from tests.support.paths import ROOT
 from tests.unit.cli.test_verify import FEW, Home
-from tests.unit.plugin.test_plugin import CONFTEST, ROOT, SCENARIO, inventory_text
+from tests.unit.plugin.test_plugin import CONFTEST, SCENARIO, inventory_text
 from tests.unit.support import inner
 
 MARK = "canary"

@@ -17,9 +17,10 @@ from blackstart.safety.guard import (
     guard_names,
     run_guards,
 )
+from tests.support.paths import ROOT
 from tests.unit.safety.guarding import answer, request_for
 
-DOCUMENT = Path(__file__).parents[3] / "docs/guards.md"
+DOCUMENT = ROOT / "docs/guards.md"
 
 
 def waiving(request: Request, **waive: str) -> Request:

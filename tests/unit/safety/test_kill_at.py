@@ -13,8 +13,8 @@ import pytest
 
 from blackstart.safety.journal import read
 from tests.rack.kill_at import VARIABLE
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[3]
 HARNESS = """
 import pathlib, subprocess
 from blackstart.drivers.time import SystemClock

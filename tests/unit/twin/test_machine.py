@@ -13,6 +13,7 @@ from blackstart.twin import screen
 from blackstart.twin.console import Console
 from blackstart.twin.host import Disk, Nic
 from blackstart.twin.machine import Machine
+from tests.support.paths import ROOT
 from tests.unit.twin import parts
 from tests.unit.twin.parts import boot_sector, cache_of, wait_until
 
@@ -177,7 +178,7 @@ def test_twin_leaves_no_process_or_file_after_sigkill(qemu, image, tmp_path, sta
     with subprocess.Popen(
         [sys.executable, "-c", KILLED, stage, str(image), *qemu.command],
         stdout=subprocess.PIPE,
-        cwd=Path(__file__).parents[3],
+        cwd=ROOT,
         env=environment,
     ) as process:
         try:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 import textwrap
-from pathlib import Path
 
 import pytest
 
 from blackstart.errors import InventoryError
 from blackstart.loader.inventory import parse
+from tests.support.paths import ROOT
 
-PAGE = Path(__file__).parents[4] / "docs" / "power-control.md"
+PAGE = ROOT / "docs/power-control.md"
 PLUG = "{shelly: {address: 192.0.2.40}}"
 
 

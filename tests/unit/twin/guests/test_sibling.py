@@ -17,6 +17,7 @@ from blackstart.twin.guests.answers import Answers
 from blackstart.twin.guests.appliance import Watch
 from blackstart.twin.machine import Machine
 from blackstart.twin.reader import Reader
+from tests.support.paths import ROOT
 from tests.unit.collect.local import LocalRunner
 from tests.unit.twin import parts
 from tests.unit.twin.guests.definitions import BRIDGE, disk, libvirt_vm, proxmox_vm
@@ -118,7 +119,7 @@ def test_guests_twin_leaves_no_process_or_file_after_sigkill(qemu, overlay, tmp_
     with subprocess.Popen(
         [sys.executable, "-c", KILLED, str(overlay), *qemu.command],
         stdout=subprocess.PIPE,
-        cwd=Path(__file__).parents[4],
+        cwd=ROOT,
         env={**os.environ, "TMPDIR": str(scratch), "HOME": str(scratch)},
     ) as process:
         try:
