@@ -50,7 +50,7 @@ from blackstart.reports.drill.earlier import past_drill, past_drills
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.safety import journal
 from blackstart.safety.open_faults import open_faults
-from tests.machine.machine import controllers, set_quota
+from tests.support.machines.machine import controllers, set_quota
 
 ROOT = Path(__file__).parents[1]
 SCENARIOS = Path(__file__).with_name("forecast_drills.py")

@@ -25,7 +25,7 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.kubernetes.probe import api, main
 from blackstart.hoststate.kubernetes.reader import describe_node
 from blackstart.hoststate.model import HostState
-from tests.contract.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
+from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
 
 SIZES, ROUNDS, REPLICAS = (50, 500), 9, 2
 KINDS = "nodes,pods,services,deployments,statefulsets,daemonsets,ingresses"

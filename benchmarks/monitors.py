@@ -25,7 +25,13 @@ from blackstart.loader.inventory import load
 from blackstart.monitors.labels import metric_total
 from blackstart.monitors.reader import MonitorReader
 from tests import programs
-from tests.unit.monitors.servers import APP, free_port, inventory_with, monitor_host, until
+from tests.support.servers.monitor_servers import (
+    APP,
+    free_port,
+    inventory_with,
+    monitor_host,
+    until,
+)
 
 SIZES, ROUNDS = (50, 500), 3
 

@@ -28,7 +28,7 @@ from blackstart.model.power_history import PowerStep
 from blackstart.pace import paced
 from blackstart.power.topology import PowerSetup
 from tests import programs
-from tests.unit.power.twelve import RECORDED, SLACK_S, differences, histories
+from tests.support.vendors.nut_histories import RECORDED, SLACK_S, differences, histories
 
 TICK_S = 0.03
 QUIET_S = 20.0

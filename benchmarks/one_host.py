@@ -15,7 +15,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from tests import programs
-from tests.machine.machine import Machine, machine, set_quota
+from tests.support.machines.machine import Machine, machine, set_quota
 
 ADDRESS, HARNESS = "10.78.0.11", "10.78.0.1"
 STARTS_S, HOLD_S = 5, 10

@@ -21,7 +21,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.races import NETWORK
 from blackstart.runtime.invocation import module_command
 from blackstart.twin.races.trial import BOOT_KIND, SURVEYING
-from tests.unit.twin.races.world import AFTER, REDIS, World, home
+from tests.support.copies.boot_race_model import AFTER, REDIS, World, home
 
 DEPTH = 3
 

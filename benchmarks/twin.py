@@ -188,7 +188,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     rounds = parser.parse_args().rounds
     programs.to_path()
-    from tests.unit.drivers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
+    from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
 
     image, emulator = prepare(Phases())
     runs: dict[str, list[dict[str, float]]] = defaultdict(list)

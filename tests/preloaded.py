@@ -62,7 +62,7 @@ IMPORTED = (
     *("allure_pytest.plugin", "anyio.pytest_plugin", "testinfra.plugin"),
     *("pytest_timeout", "xdist.plugin", "xdist.looponfail"),
     *("platformdirs", "tomllib"),  # pytest imports these while it starts
-    *(*PRODUCT, "hypothesis", "tests.simulation.site"),
+    *(*PRODUCT, "hypothesis", "tests.support.sites.simulated"),
 )
 SHARED = "BLACKSTART_TESTS_PYTHON"
 """The variable that passes the path of the launcher to all processes of one run."""

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.pve_client import Api, client
-from tests.contract.pve_schema import ABSENT, SCHEMA_FILE, Schema, load_schema
-from tests.contract.pve_served import Served, served
-from tests.contract.pve_site import SiteNode, make_secrets, make_site_node
+from tests.support.servers.app_server import Served, served
+from tests.support.vendors.pve_client import Api, client
+from tests.support.vendors.pve_schema import ABSENT, SCHEMA_FILE, Schema, load_schema
+from tests.support.vendors.pve_site import SiteNode, make_secrets, make_site_node
 
 
 @pytest.fixture(scope="session")

@@ -17,9 +17,9 @@ import requests
 
 from blackstart.clusters.kinds.longhorn import KIND
 from blackstart.drivers.kubectl import KUBECONFIGS
-from tests.contract.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
 from tests.support.paths import ROOT
-from tests.unit.clusters.longhorn_objects import NAMESPACE, SITUATIONS
+from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
+from tests.support.vendors.longhorn_objects import NAMESPACE, SITUATIONS
 
 RECORDED = ROOT / "tests/unit/clusters/recorded/longhorn"
 

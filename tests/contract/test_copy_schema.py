@@ -12,8 +12,7 @@ from blackstart.rehearsal.copy_facts import SAYS_NOTHING, explain_restore_failur
 from blackstart.rehearsal.copy_options import allowed_lines_pattern, disallowed_parts
 from blackstart.rehearsal.steps import NOT_RESTORED
 from blackstart.rehearsal.undo import CopyTool
-
-from .pve_schema import ABSENT, CONTRACTS, SCHEMA_FILE, load_schema
+from tests.support.vendors.pve_schema import ABSENT, CONTRACTS, SCHEMA_FILE, load_schema
 
 pytestmark = pytest.mark.skipif(not SCHEMA_FILE.exists(), reason=ABSENT)
 

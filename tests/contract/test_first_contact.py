@@ -12,7 +12,11 @@ from pathlib import Path
 import pytest
 
 from blackstart.loader.inventory import load
-from tests.contract.first_contact import (
+from tests.support.paths import ROOT
+from tests.support.vendors.pve_recorded_cluster import typed
+from tests.support.vendors.pve_schema import Schema
+from tests.support.vendors.pve_site import SiteNode, members_file
+from tests.support.vendors.recording_servers import (
     Asked,
     Request,
     blackstart,
@@ -20,10 +24,6 @@ from tests.contract.first_contact import (
     full_token,
     recorded,
 )
-from tests.contract.pve_schema import Schema
-from tests.contract.pve_site import SiteNode, members_file
-from tests.support.paths import ROOT
-from tests.unit.cli.first_contact import typed
 
 NODE_REBOOT = "test_node_reboot.py"
 Vendor = dict[tuple[str, str], Schema]

@@ -18,10 +18,10 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.collect.configuration_copy import config_backup_section
-from tests.contract.first_contact import blackstart, full_token
-from tests.contract.played import LOCAL, Host, guest, host, shown_node
-from tests.contract.pve_served import served
-from tests.contract.pve_site import LOOPBACK, SiteNode, members_file
+from tests.support.servers.app_server import served
+from tests.support.sites.loopback_site import LOCAL, Host, guest, host, shown_node
+from tests.support.vendors.pve_site import LOOPBACK, SiteNode, members_file
+from tests.support.vendors.recording_servers import blackstart, full_token
 
 MOST = 12
 """Commands from nothing to GO."""

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from ruamel.yaml import YAML
 
-from tests.contract.first_contact import blackstart
-from tests.contract.played import LOCAL, Host, host, sections
+from tests.support.sites.loopback_site import LOCAL, Host, host, sections
+from tests.support.vendors.recording_servers import blackstart
 
 SECOND = "127.0.0.2"
 STORE = "127.0.0.3"

@@ -12,7 +12,9 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 
 from blackstart.loader.inventory import load
-from tests.contract.maas_recorded import (
+from tests.contract.test_maas_recorded import endpoint
+from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.vendors.maas_recorded import (
     BASE,
     CONSUMER,
     SCHEMA_FILE,
@@ -23,11 +25,9 @@ from tests.contract.maas_recorded import (
     exchanges,
     needs_recordings,
 )
-from tests.contract.test_maas_recorded import endpoint
-from tests.unit.cli.first_contact import BASE as PVE
-from tests.unit.cli.first_contact import Typed, genuine, has_guest, listed, typed
-from tests.unit.drivers.captures import data, needs_captures
-from tests.unit.drivers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.vendors.pve_recorded_cluster import BASE as PVE
+from tests.support.vendors.pve_recorded_cluster import Typed, genuine, has_guest, listed, typed
+from tests.support.vendors.pve_responses import data, needs_captures
 
 pytestmark = [needs_recordings, needs_captures]
 KEY = f"{CONSUMER}:{TOKEN}:{SECRET}"

@@ -15,12 +15,11 @@ import pytest
 
 from blackstart.errors import BlackstartError, Found
 from blackstart.model.sudo import _COMMAND
-from tests import printed
-from tests.unit.checks.calling import call
-from tests.unit.checks.check_cases import EVERY, red
-
-from .maas_recorded import SCHEMA_FILE as MAAS_SCHEMA
-from .pve_schema import ABSENT, SCHEMA_FILE, load_schema
+from tests.support.checks.check_cases import EVERY, red
+from tests.support.checks.check_runner import call
+from tests.support.common import printed_commands
+from tests.support.vendors.maas_recorded import SCHEMA_FILE as MAAS_SCHEMA
+from tests.support.vendors.pve_schema import ABSENT, SCHEMA_FILE, load_schema
 
 CONFIG = {"qm": "/nodes/{node}/qemu/{vmid}/config", "pct": "/nodes/{node}/lxc/{vmid}/config"}
 BEHIND = {
@@ -139,7 +138,9 @@ def commands(pattern: re.Pattern[str]) -> Iterator[str]:
 @pytest.mark.skipif(not SCHEMA_FILE.exists(), reason=ABSENT)
 def test_proxmox_takes_each_command_with_its_options() -> None:
     methods, wrong, asked = load_schema(), [], 0
-    in_source = (str(it) for _, text in printed.texts() for it in printed.commands(text))
+    in_source = (
+        str(it) for _, text in printed_commands.texts() for it in printed_commands.commands(text)
+    )
     with_options = [it for it in in_source if _PVE.match(it) and _OPTION.search(it)]
     for command in dict.fromkeys([*commands(_PVE), *with_options]):
         asked += 1

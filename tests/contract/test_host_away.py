@@ -6,9 +6,9 @@ import json
 from collections import Counter
 from pathlib import Path
 
-from tests.contract.first_contact import blackstart, full_token
-from tests.contract.played import LOCAL, half_a_cluster, host
-from tests.contract.pve_site import LOOPBACK
+from tests.support.sites.loopback_site import LOCAL, half_a_cluster, host
+from tests.support.vendors.pve_site import LOOPBACK
+from tests.support.vendors.recording_servers import blackstart, full_token
 
 GUESTS = 3
 HEIGHT, WIDTH = 24, 80

@@ -17,7 +17,7 @@ from blackstart.faults.reboot import power_cut
 from blackstart.reports.drill.story import list_attachments
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
-from tests.unit.faults.dark_site import Bench
+from tests.support.sites.power_outage_site import Bench
 
 pytestmark = programs.needs("ipmi_sim")
 LINE = b"\x1b]104\x07\x1b[0;32m[    1.000000] \x1b[0mYou are in emergency mode.\r\n"

@@ -18,7 +18,7 @@ from blackstart.faults.reboot import power_cut
 from blackstart.simulation.drivers import SimulatedPower
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
-from tests.unit.faults.dark_site import Bench
+from tests.support.sites.power_outage_site import Bench
 
 pytestmark = programs.needs("ipmi_sim")
 

@@ -19,7 +19,7 @@ from blackstart.rack.controller import Controller, command_app
 from blackstart.rack.home import Home
 from tests import programs
 from tests.contract.ipmi_sim import PROGRAM
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 pytestmark = programs.needs("ipmi_sim")
 ONE = replace(SMALL, machines=SMALL.machines[:1])

@@ -12,14 +12,7 @@ from jsonschema import Draft202012Validator
 from blackstart.collect.k3s import collect_k3s
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import Rejected
-from tests.contract.k3s_cluster import (
-    ADDRESSES,
-    BLIND,
-    BLIND_TOKEN,
-    TOKEN,
-    Cluster,
-    cluster,
-)
+from tests.support.vendors.k3s_cluster import ADDRESSES, BLIND, BLIND_TOKEN, TOKEN, Cluster, cluster
 
 UNAUTHORIZED = {
     "kind": "Status",

@@ -16,8 +16,9 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.maas.driver import Maas
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.maas_facts import MaasFacts
-from tests.contract import maas_account
-from tests.contract.maas_recorded import (
+from tests.support.servers.tls_server import Authority, Server, serving
+from tests.support.vendors import maas_coverage
+from tests.support.vendors.maas_recorded import (
     BASE,
     CONSUMER,
     SCHEMA_FILE,
@@ -30,7 +31,6 @@ from tests.contract.maas_recorded import (
     needs_recordings,
     recorded,
 )
-from tests.unit.drivers.tls_server import Authority, Server, serving
 
 pytestmark = needs_recordings
 KEY = Key(CONSUMER, TOKEN, SECRET)
@@ -64,7 +64,7 @@ def checked(server: Server, api: MaasApi) -> Callable[[int], Replay]:
 
     def check(number: int) -> Replay:
         exchange = exchanges()[number]
-        asked = maas_account.asked(exchange)
+        asked = maas_coverage.asked(exchange)
         return (check_asked if asked else check_refusal)(exchange, server, api)
 
     return cache(check)
@@ -148,7 +148,7 @@ def test_what_else_the_facts_say(replay: Replay, api: MaasApi) -> None:
 
 
 @pytest.mark.parametrize(
-    "number", [found.number for found in exchanges() if maas_account.asked(found)]
+    "number", [found.number for found in exchanges() if maas_coverage.asked(found)]
 )
 def test_each_recorded_answer_is_a_fact_or_a_reason(
     number: int, checked: Callable[[int], Replay]
@@ -162,7 +162,7 @@ def check_asked(exchange: Exchange, server: Server, api: MaasApi) -> Replay:
     operation = exchange.query.get("op")
     path = exchange.path + (f"?op={operation}" if operation else "")
     replay.instead[f"{exchange.method} {path}"] = exchange
-    name = maas_account.CALLED[exchange.endpoint]
+    name = maas_coverage.CALLED[exchange.endpoint]
     if name is None:
         check_act(exchange, api)
         return replay
@@ -185,7 +185,7 @@ def check_act(exchange: Exchange, api: MaasApi) -> None:
 
 
 @pytest.mark.parametrize(
-    "number", [found.number for found in exchanges() if maas_account.refusal(found)]
+    "number", [found.number for found in exchanges() if maas_coverage.refusal(found)]
 )
 def test_each_recorded_refusal_is_one_line_with_its_reason(
     number: int, checked: Callable[[int], Replay]
@@ -213,13 +213,13 @@ def test_how_many_exchanges_are_used(
     checked: Callable[[int], Replay], capsys: pytest.CaptureFixture[str]
 ) -> None:
     used = set()
-    for exchange in maas_account.concerned():
+    for exchange in maas_coverage.concerned():
         replay = checked(exchange.number)
         assert exchange.number in replay.used
         used |= replay.used
-    assert used == {exchange.number for exchange in maas_account.concerned()}
+    assert used == {exchange.number for exchange in maas_coverage.concerned()}
     with capsys.disabled():
-        print(f"\n{maas_account.account(used)}")
+        print(f"\n{maas_coverage.account(used)}")
 
 
 def test_every_call_has_a_recorded_exchange_and_stands_in_the_vendors_schema(
@@ -234,7 +234,7 @@ def test_every_call_has_a_recorded_exchange_and_stands_in_the_vendors_schema(
     lacking = (item for item in images if not item.complete)
     assert maas.incomplete_images() == tuple(f"{item.name} {item.architecture}" for item in lacking)
     made = {endpoint(method, path) for method, path in replay.asked}
-    assert made == set(maas_account.CALLED)
+    assert made == set(maas_coverage.CALLED)
     assert {exchange.endpoint for exchange in exchanges()} >= made
     paths = json.loads(SCHEMA_FILE.read_text())["paths"]
     for request in server.asked:

@@ -17,7 +17,8 @@ from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, Maas
 from blackstart.errors import Rejected
 from blackstart.model.maas_facts import MaasFacts
 from blackstart.model.observed import Observed
-from tests.contract.maas_recorded import (
+from tests.support.servers.tls_server import Asked, Authority, Reply, Server, serving
+from tests.support.vendors.maas_recorded import (
     CONSUMER,
     SECRET,
     TOKEN,
@@ -27,7 +28,6 @@ from tests.contract.maas_recorded import (
     needs_recordings,
     recorded,
 )
-from tests.unit.drivers.tls_server import Asked, Authority, Reply, Server, serving
 
 pytestmark = needs_recordings
 KEY = Key(CONSUMER, TOKEN, SECRET)

@@ -16,8 +16,8 @@ from blackstart.model.maas_facts import MaasFacts
 from blackstart.rack.seed import dns
 from blackstart.rack.standins.maas.units import DHCPD, NAMED, UnitState
 from blackstart.rack.topology import PVE
-from tests.contract.maas_rack import ADMINISTRATOR, ONLOOKER, racks_state
-from tests.contract.maas_standin import STOPPED, StandIn, standing_in, write_images
+from tests.support.vendors.maas_rack import ADMINISTRATOR, ONLOOKER, racks_state
+from tests.support.vendors.maas_standin import STOPPED, StandIn, standing_in, write_images
 
 FILTERED = {"reservations", "nodes", "dns_records", "racks", "events"}
 

@@ -11,8 +11,8 @@ from blackstart.model.power_history import mains_failure_event, mains_return_eve
 from blackstart.rack.redfish import make_bmc_app
 from blackstart.rack.ups import Ups
 from blackstart.rack.ups_ports import routes
-from tests.contract.pve_served import Served
 from tests.contract.test_redfish_driver import PASSWORD, driver
+from tests.support.servers.app_server import Served
 from tests.unit.rack.test_redfish import RecordedMachine
 from tests.unit.rack.test_ups import order
 

@@ -19,8 +19,8 @@ from blackstart.model.inventory import Guest
 from blackstart.rack.standins.pve.allguests import start_all
 from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
 from blackstart.rack.standins.pve.tasks import Task
-from tests.contract.pve_client import Api
-from tests.contract.pve_site import SiteNode, members_file
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 VM = """\
 agent: 1

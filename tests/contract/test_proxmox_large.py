@@ -11,9 +11,9 @@ from blackstart.drivers.proxmox.look import DEADLINE_S, ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import TimedOut
 from blackstart.rack.standins.pve.shipping import FULL_TOKEN
-from tests.contract.pve_client import Api
-from tests.contract.pve_site import SiteNode, members_file
 from tests.contract.test_pve_node_views import COROSYNC
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 GUESTS = 60
 ANSWER_S = 0.05

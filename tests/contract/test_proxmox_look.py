@@ -15,10 +15,10 @@ from blackstart.drivers.time import SystemClock
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import HypervisorFacts, ProxmoxFacts
 from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
-from tests.contract.pve_client import Api
-from tests.contract.pve_schema import Schema
-from tests.contract.pve_site import SiteNode, members_file
 from tests.contract.test_pve_node_views import AUDITOR, AUDITOR_SECRET, COROSYNC, auditor
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_schema import Schema
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 VM = """\
 agent: 1

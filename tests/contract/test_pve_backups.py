@@ -13,11 +13,11 @@ from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.time import SystemClock
 from blackstart.rack.standins.pve.shipping import FULL_TOKEN
 from blackstart.rehearsal.model import ArchivedGuest
-from tests.contract.pve_client import Api
-from tests.contract.pve_schema import Schema, violations
-from tests.contract.pve_served import Served
-from tests.contract.pve_site import SiteNode, members_file
 from tests.contract.test_pve_node_views import COROSYNC, auditor
+from tests.support.servers.app_server import Served
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_schema import Schema, violations
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 PATH = "/nodes/pve1/vzdump/extractconfig"
 VM = """\

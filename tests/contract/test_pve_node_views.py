@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.rack.standins.pve.accounts import hashed_token
 from blackstart.rack.standins.pve.endpoints.cluster import quorum_device
-from tests.contract.pve_client import Api
-from tests.contract.pve_site import SiteNode
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_site import SiteNode
 
 REPORT = """\
 OK

@@ -30,11 +30,11 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Guest, Inventory, SshAccess
 from blackstart.rack.standins.pve import pvesh as standin
 from blackstart.rack.standins.pve.shipping import files_to_install
-from tests.contract.first_contact import blackstart, full_token
-from tests.contract.played import LOCAL, guest, host, shown_node
-from tests.contract.pve_client import client as https
-from tests.contract.pve_served import served
-from tests.contract.pve_site import LOOPBACK, members_file
+from tests.support.servers.app_server import served
+from tests.support.sites.loopback_site import LOCAL, guest, host, shown_node
+from tests.support.vendors.pve_client import client as https
+from tests.support.vendors.pve_site import LOOPBACK, members_file
+from tests.support.vendors.recording_servers import blackstart, full_token
 
 pytestmark = pytest.mark.skipif(shutil.which("perl") is None, reason="needs perl")
 MAC = "bc:24:11:00:00:64"

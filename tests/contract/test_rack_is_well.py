@@ -23,12 +23,12 @@ from blackstart.model.readiness import HostFiles, HypervisorAndBmcFacts
 from blackstart.rack.seed import datacenter, volumes
 from blackstart.rack.standins.pve.shipping import FULL_TOKEN
 from blackstart.rack.topology import PVE
-from tests.contract.pve_client import Api
-from tests.contract.pve_site import SiteNode, members_file
-from tests.shipped import RACK
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.invariants.site import facts as snapshot
-from tests.unit.invariants.site import seen
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.invariants.drill_evidence import facts as snapshot
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.rack_inventory import RACK
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 FILES = ("test_guest_boot", "test_guest_volumes", "test_storage", "test_cluster", "test_backups")
 CHECKS = checks_in(*FILES, "test_memory_headroom")

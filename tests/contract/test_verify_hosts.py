@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.played import LOCAL, Host, host
 from tests.contract.test_first_contact_hosts import Owner, plain
+from tests.support.sites.loopback_site import LOCAL, Host, host
 
 
 @pytest.fixture

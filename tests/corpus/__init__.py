@@ -1,6 +1,6 @@
 """Recorded reboots of test hosts, and their replay through the comparison.
 
-    python -m tests.corpus.replay [-v] [NAME...]        print misses and false alarms
+    python -m tests.support.hosts.reboot_replay [-v] [NAME...]        print misses and false alarms
     python -m tests.corpus.record INVENTORY HOST NAME   add a recording
 
 A recording has two reads before a reboot, some reads after it, and the logs of what was lost.

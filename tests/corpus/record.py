@@ -15,7 +15,7 @@ from blackstart.hoststate.logs import read_logs
 from blackstart.hoststate.read import PAUSE_S
 from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
-from tests.corpus.recording import save
+from tests.support.hosts.reboot_recordings import save
 
 PAUSES_S = (0, 10, 15, 20, 30)
 

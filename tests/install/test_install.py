@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests import wheel
+from tests.support.common import wheel
 
 EXAMPLE_URL = "https://git.example.org/blackstart"
 COMMANDS = re.findall(

@@ -31,10 +31,10 @@ from blackstart.errors import Found, Rejected, Unproven
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import boot_inputs
 from blackstart.model.guest_volumes import volumes_opened_at_start
-from tests.sites import loading
-from tests.unit.checks.calling import CHECKS, call, checks_in
+from tests.support.checks.check_runner import CHECKS, call, checks_in
+from tests.support.sites import site_loader
 
-BASE = loading.HERE / "two-nodes"
+BASE = site_loader.HERE / "two-nodes"
 NODES = ("pve1", "pve2")
 ASKED = ("what", "check", "right", "says", "there", "inventory", *NODES)
 KINDS = ("guest", "hypervisor", "machine", "host")
@@ -55,7 +55,7 @@ class Case:
             site = Path(top, "site")
             shutil.copytree(BASE, site)
             self._write(site)
-            with loading.connect(site) as drivers:
+            with site_loader.connect(site) as drivers:
                 known = {
                     "inventory": drivers.inventory,
                     "facts": drivers.facts(),
@@ -87,10 +87,10 @@ class Case:
         written = _other(_read(inventory), self.given.get("inventory", {}))
         inventory.write_text(yaml.safe_dump(written))
         answers = _read(site / "proxmox.yaml")
-        healthy = loading.Api(
+        healthy = site_loader.Api(
             site / "proxmox.yaml",
-            loading.COMMON / "cluster.yaml",
-            loading.COMMON / "proxmox.yaml",
+            site_loader.COMMON / "cluster.yaml",
+            site_loader.COMMON / "proxmox.yaml",
         )
         changed = {}
         for key, change in self.given.items():
@@ -120,7 +120,7 @@ def _read(path: Path) -> Any:
     return yaml.load(path.read_text("utf-8"), yaml.CSafeLoader)
 
 
-def _asked(api: loading.Api, path: str) -> Any:
+def _asked(api: site_loader.Api, path: str) -> Any:
     try:
         return api.get(path)
     except Rejected:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from .looking import Look
+from tests.support.checks.look_files import Look
 
 HOSTS = Path(__file__).with_name("hosts")
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from tests.printed import commands, useless
-
-from .looking import Look, _host
+from tests.support.checks.look_files import Look, _host
+from tests.support.common.printed_commands import commands, useless
 
 
 def test_the_check_says_what_is_right(look: Look) -> None:

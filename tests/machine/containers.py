@@ -12,10 +12,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.libvirt_guests import LXC
-
-from .libvirt_scene import IMAGES, card, uuid
-from .libvirtd import require_libvirt, start
-from .machine import Machine, controllers, machine
+from tests.support.machines.libvirt_guests import IMAGES, card, uuid
+from tests.support.machines.libvirtd import require_libvirt, start
+from tests.support.machines.machine import Machine, controllers, machine
 
 DRIVER = "/usr/lib/*/libvirt/connection-driver/libvirt_driver_lxc.so"
 BOOT_S = 60.0

@@ -16,10 +16,10 @@ from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from tests.programs import needs
-from tests.rights import need_namespaces
+from tests.support.common.privileges import need_namespaces
+from tests.support.invariants.drill_evidence import put, seen
 from tests.unit.collect.local import LocalRunner, ScriptedRunner
 from tests.unit.drivers.test_libvirt import AGENT_SILENT, MAC, NO_AGENT, site
-from tests.unit.invariants.site import put, seen
 from tests.unit.invariants.test_virtual_addresses import UNPROVEN, held, moved
 from tests.unit.safety.guarding import answer, request_for
 

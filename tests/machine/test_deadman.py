@@ -14,8 +14,7 @@ from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.undo import StartGuest, StartUnit, UndoOwn
 from blackstart.safety import deadman as safety
 from blackstart.safety.deadman import DeadMen
-
-from .machine import Machine, machine
+from tests.support.machines.machine import Machine, machine
 
 HOST, LEASE_S, TICK_S = "one", 3, 1
 WITHIN_S = 60.0

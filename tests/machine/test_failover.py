@@ -12,10 +12,10 @@ from datetime import date, timedelta
 import pytest
 
 from tests.programs import cache, needs
-from tests.unit.drivers.sshd import SSHD, make_key
+from tests.support.machines.machine import machine
+from tests.support.machines.running_site import empty_network, run_ip
+from tests.support.servers.sshd import SSHD, make_key
 
-from .machine import machine
-from .running_site import empty_network, run_ip
 from .test_real_drill import SSH, TIMEOUT_S, UNITS_ON_DISK, shell
 from .test_sudo import WRITABLE_ETC
 

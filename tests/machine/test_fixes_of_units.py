@@ -9,9 +9,8 @@ import pytest
 from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import run
 from blackstart.errors import Found
-from tests.unit.checks.host_boots import answers, checks
-
-from .machine import Machine, machine
+from tests.support.checks.host_boots import answers, checks
+from tests.support.machines.machine import Machine, machine
 
 RUNS = ("[Service]", "Type=exec", "ExecStart=/bin/sleep infinity")
 INSTALL = ("[Install]", "WantedBy=multi-user.target")

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from blackstart.rack.seed.files import TREES
-from tests.rights import need_namespaces
+from tests.support.common.privileges import need_namespaces
 
 PROGRAM = TREES / "hypervisor/usr/lib/blackstart-rack/guest"
 SCENE = """\

@@ -8,9 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.pace import paced
-
-from .hypervisor import hypervisor
-from .machine import Machine
+from tests.support.machines.hypervisor import hypervisor
+from tests.support.machines.machine import Machine
 
 PROGRAM = "/usr/lib/blackstart-rack/guest"
 WHY = "/usr/lib/blackstart-rack/why"

@@ -21,9 +21,10 @@ from blackstart.model.incus_guests import NOT_RUNNING
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.model.undo import StartGuest
 from blackstart.safety import deadman as safety
-from tests.unit.checks.calling import call, checks_in
-
-from .incus_answers import (
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.machines.incusd import incus_host, sh
+from tests.support.machines.machine import Machine
+from tests.support.vendors.incus_recordings import (
     BOUND_S,
     NODE,
     SECRET,
@@ -35,8 +36,6 @@ from .incus_answers import (
     set_scene,
     site,
 )
-from .incusd import incus_host, sh
-from .machine import Machine
 
 
 @pytest.fixture(scope="module")

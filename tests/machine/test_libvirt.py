@@ -20,12 +20,11 @@ from blackstart.model.changes import StopGuest
 from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.readiness import Disk
 from blackstart.model.undo import StartGuest
+from tests.support.machines.libvirt_guests import IMAGES, ask, domain, mac, set_scene, uuid
+from tests.support.machines.libvirtd import libvirt_host, start, virsh
+from tests.support.machines.machine import Machine
+from tests.support.vendors.libvirt_recordings import VERSIONS, declared, recorded, site
 from tests.unit.drivers.test_libvirt_hooks import CASES
-
-from .libvirt_answers import VERSIONS, declared, recorded, site
-from .libvirt_scene import IMAGES, ask, domain, mac, set_scene, uuid
-from .libvirtd import libvirt_host, start, virsh
-from .machine import Machine
 
 OFF, RUNS = (False, False, True), (True, False, True)
 

@@ -18,12 +18,12 @@ from blackstart.model.facts import GuestFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.libvirt_guests import LXC
 from blackstart.model.undo import StartGuest
+from tests.support.machines.libvirt_guests import IMAGES, mac, uuid
+from tests.support.machines.libvirtd import start
+from tests.support.machines.machine import Machine
+from tests.support.vendors.libvirt_recordings import site
 
 from .containers import ask, container_host, prepare, set_scene
-from .libvirt_answers import site
-from .libvirt_scene import IMAGES, mac, uuid
-from .libvirtd import start
-from .machine import Machine
 
 BOOT_S = 60.0
 

@@ -12,12 +12,11 @@ from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import HypervisorAndBmcFacts, LibvirtFacts
-from tests.unit.checks.calling import call, checks_in
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.machines.libvirt_guests import ask, card, disk, domain, uuid
+from tests.support.machines.libvirtd import EMULATOR, libvirt_host, start, virsh
+from tests.support.machines.machine import Machine
 from tests.unit.checks.test_libvirt import inventory
-
-from .libvirt_scene import ask, card, disk, domain, uuid
-from .libvirtd import EMULATOR, libvirt_host, start, virsh
-from .machine import Machine
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -20,7 +20,7 @@ from blackstart.monitors.compare import Outage
 from blackstart.monitors.reader import MonitorReader
 from blackstart.safety.journal import Journal
 from tests.programs import needs, tree_of
-from tests.unit.monitors.servers import (
+from tests.support.servers.monitor_servers import (
     APP,
     free_port,
     inventory_with,

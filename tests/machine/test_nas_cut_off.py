@@ -12,9 +12,8 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.faults.nas_cut_off import DropServer, cut_off_from_nas
+from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
-
-from .faulting import NEIGHBOUR, Bench, bench
 
 pytestmark = needs("ip", "nft")
 OWNERS = "nft 'add table inet own; add chain inet own out { type filter hook output priority 0; }'"

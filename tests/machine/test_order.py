@@ -9,8 +9,7 @@ import pytest
 from blackstart.collect.host.units import UNITS, read_units
 from blackstart.drivers.sections import run
 from blackstart.model.host_units import Unit, units_ordered_before
-
-from .machine import Machine, machine
+from tests.support.machines.machine import Machine, machine
 
 DOCKER = "docker.service"
 

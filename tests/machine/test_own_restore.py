@@ -18,11 +18,10 @@ from blackstart.model.verdict import Judgement, Verdict
 from blackstart.rehearsal.file_invariants import files_restored
 from blackstart.rehearsal.file_restore import FileRestore, FileRestoreMonitor
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.unit.invariants.site import good
-
-from .machine import Machine, machine
+from tests.support.invariants.drill_evidence import good
+from tests.support.machines.machine import Machine, machine
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 SENTINEL, LOG = "/var/photos/.sentinel", "/var/photos/db.log"
 COPY = 'cp -a --parents /var/photos "$INTO"'

@@ -11,9 +11,8 @@ import pytest
 from blackstart.errors import Rejected
 from blackstart.faults import packet_loss
 from blackstart.faults.packet_loss import CAN_DROP, lose_packets
+from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
-
-from .faulting import NEIGHBOUR, Bench, bench
 
 PROGRAMS = ("ip", "nft", "ping", "tc")
 pytestmark = needs(*PROGRAMS)

@@ -10,9 +10,8 @@ from blackstart.faults.address_restore import RestoreAddress
 from blackstart.faults.containers_lost import BOOT_JOBS, find_deployers
 from blackstart.faults.oom_victims import StartKilled
 from blackstart.model.undo import Redeploy
+from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
-
-from .faulting import NEIGHBOUR, Bench, bench
 
 pytestmark = needs("ip")
 STATE = "ip -4 -o address show dev eno1 | cut -d' ' -f7; ip -4 route show default"

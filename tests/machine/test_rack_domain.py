@@ -14,9 +14,9 @@ import pytest
 from blackstart.rack import pki
 from blackstart.rack.seed import base, files, guests, libvirt
 from blackstart.rack.topology import LIBVIRT
+from tests.support.machines.machine import Machine
 
 from .containers import ask, container_host
-from .machine import Machine
 
 BOOT_S = 60.0
 GUEST = next(guest for guest in LIBVIRT.guests if guest.name == "app1")

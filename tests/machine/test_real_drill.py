@@ -11,9 +11,9 @@ from datetime import date, timedelta
 import pytest
 
 from tests.programs import cache, needs
-from tests.unit.drivers.sshd import SSHD, make_key
+from tests.support.machines.machine import machine
+from tests.support.servers.sshd import SSHD, make_key
 
-from .machine import machine
 from .test_sudo import WRITABLE_ETC
 
 pytestmark = needs("ip", "sshd", "ssh-keygen")

@@ -26,13 +26,12 @@ from blackstart.rehearsal.model import Copy, Point, RestoreBatch
 from blackstart.rehearsal.steps import RestoreCopy
 from blackstart.safety.deadman import DeadMen
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.copies.archives import archived_guest
+from tests.support.machines.hypervisor import cut_off, hypervisor, without
+from tests.support.machines.machine import Machine
 from tests.support.paths import ROOT
-from tests.unit.rehearsal.archives import archived_guest
-
-from .hypervisor import cut_off, hypervisor, without
-from .machine import Machine
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 RACK = ROOT / "inventory/rack.yaml"
 GUESTS = {"maas": 102, "k3s1": 114, "k3s2": 115, "k3s3": 116, "dns2": 103, "app1": 120}

@@ -9,9 +9,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
-
-from .machine import Machine, machine
 
 SITE = """\
 site: lab

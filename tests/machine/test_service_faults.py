@@ -10,9 +10,8 @@ from blackstart.faults import service
 from blackstart.faults.service import restart_service
 from blackstart.faults.service_stop import stop_service
 from blackstart.model.service_units import MAAS_UNITS
+from tests.machine.fault_lifecycle import Bench, bench
 from tests.programs import needs
-
-from .faulting import Bench, bench
 
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 

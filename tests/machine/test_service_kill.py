@@ -9,8 +9,7 @@ import pytest
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults import service_kill
 from blackstart.faults.service_kill import kill_service
-
-from .faulting import Bench, bench
+from tests.machine.fault_lifecycle import Bench, bench
 
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 UNITS = {

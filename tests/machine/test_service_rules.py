@@ -14,9 +14,8 @@ import pytest
 from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.collect.host.services import STARTUP_S
 from blackstart.drivers.sections import run
-from tests.unit.checks.host_boots import answers
-
-from .machine import machine
+from tests.support.checks.host_boots import answers
+from tests.support.machines.machine import machine
 
 UNITS = "/etc/systemd/system"
 NAMES = ("refused", "unit_needs", "unit_loading", "changed_services")

@@ -10,8 +10,7 @@ from blackstart import ServiceTarget, kill_unit, restart_unit
 from blackstart.faults.service_unit import UnitRestart
 from blackstart.services.choice import choose
 from blackstart.services.collect import read_services
-
-from .faulting import Bench, bench
+from tests.machine.fault_lifecycle import Bench, bench
 
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 UNITS = {

@@ -18,9 +18,8 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege, Sudo, SudoRefused
 from blackstart.errors import TimedOut
-from tests.unit.drivers.sshd import SSHD, free_port, make_key
-
-from .machine import machine
+from tests.support.machines.machine import machine
+from tests.support.servers.sshd import SSHD, free_port, make_key
 
 PASSWORD = "correct 'horse' $battery"
 WRITABLE_ETC = """\

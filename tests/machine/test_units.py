@@ -14,10 +14,9 @@ from blackstart.model import undo
 from blackstart.model.changes import undo_of
 from blackstart.model.undo import StartUnit
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-
-from .machine import Machine, machine
+from tests.support.machines.machine import Machine, machine
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 

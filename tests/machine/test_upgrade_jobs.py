@@ -16,8 +16,7 @@ from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.upgrades.installed import Installed
 from blackstart.upgrades.job_log import Log
 from blackstart.upgrades.jobs import SHELL
-
-from .machine import Machine, machine
+from tests.support.machines.machine import Machine, machine
 
 PLACE = "/var/cache/apt/archives/blackstart-upgrade"
 EMPTY = f"""\

@@ -15,9 +15,8 @@ from blackstart.hoststate.changes import StateChanges
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.read import EVERYTHING, StateReader
+from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
-
-from .machine import Machine, machine
 
 BOUND_S = 180.0
 OWN_ETC = """

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.machines.machine import machine
 from tests.support.paths import ROOT
-from tests.unit.drivers.sshd import SSHD, make_key
+from tests.support.servers.sshd import SSHD, make_key
 
-from .machine import machine
 from .test_sudo import WRITABLE_ETC
 
 TIMEOUT_S = 300.0

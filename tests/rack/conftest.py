@@ -11,9 +11,9 @@ from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.loader.inventory import load
 from blackstart.rack import enter
-from tests.rack.command import COLD_S, rack, status
-from tests.rack.drills import INVENTORY
-from tests.rack.inside import rack_network
+from tests.support.rack.command import COLD_S, rack, status
+from tests.support.rack.drills import INVENTORY
+from tests.support.rack.network_namespace import rack_network
 
 HERE = Path(__file__).parent
 RESET_S = 120.0

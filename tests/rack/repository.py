@@ -23,7 +23,7 @@ from urllib.parse import unquote
 
 from blackstart.rack import pki
 from blackstart.rack.topology import PVE
-from tests.rack.inside import within
+from tests.support.rack.network_namespace import within
 
 ADDRESS = PVE.controller
 MADE_AT = 1764547200

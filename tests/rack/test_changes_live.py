@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.faults.nas import DropPort
-from tests.rack.command import on, rack
+from tests.support.rack.command import on, rack
 
 UNUSED_PORT = 9
 STEP = DropPort(table="blackstart_test", port=UNUSED_PORT)

@@ -11,7 +11,7 @@ from blackstart.drivers.dhcp.client import MAC, DhcpClient, DhcpLeases, DhcpOffe
 from blackstart.rack.network import BRIDGE
 from blackstart.rack.seed import maas
 from blackstart.rack.topology import PVE
-from tests.rack.command import eventually, on, rack
+from tests.support.rack.command import eventually, on, rack
 
 SERVER = next(guest.address for guest in PVE.guests if guest.role == "maas")
 POOL = {PVE.network[host] for host in range(maas.POOL[0], maas.POOL[1] + 1)}

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.rack.command import on, rack, reachable, slowness
-from tests.rack.drills import BOUND_S, DrillRoom
+from tests.support.rack.command import on, rack, reachable, slowness
+from tests.support.rack.drills import BOUND_S, DrillRoom
 
 RESET_S = 120.0
 MINUTES = 10

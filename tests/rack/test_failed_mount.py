@@ -7,7 +7,7 @@ import pytest
 from blackstart.rack import readiness, record
 from blackstart.rack.errors import MachineError
 from blackstart.rack.topology import TOPOLOGIES
-from tests.rack.command import on
+from tests.support.rack.command import on
 
 UNIT = "mnt-nas-backups.mount"
 DROP_IN = f"/run/systemd/system/{UNIT}.d"

@@ -22,10 +22,10 @@ import pytest
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.replay.bench import inventory_with_changes
-from tests.rack.command import on, rack, slowness
-from tests.rack.drills import INVENTORY, DrillRoom, Told
-from tests.rack.inside import rack_network
 from tests.rack.test_many_copies import UNITS, WANTS, unit
+from tests.support.rack.command import on, rack, slowness
+from tests.support.rack.drills import INVENTORY, DrillRoom, Told
+from tests.support.rack.network_namespace import rack_network
 
 RESET_S = 120.0
 BACKUP_S = 300.0

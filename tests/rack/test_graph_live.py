@@ -15,10 +15,10 @@ from blackstart.loader.inventory import load
 from blackstart.replay.known import Known
 from blackstart.replay.loading import load as load_incident
 from blackstart.replay.model import Drift, Step
-from tests.rack.command import on
-from tests.rack.drills import INVENTORY
-from tests.rack.typed import Typed, as_new, typed
+from tests.rack.verify_commands import Typed, as_new, typed
 from tests.support.paths import ROOT
+from tests.support.rack.command import on
+from tests.support.rack.drills import INVENTORY
 
 __all__ = ["as_new"]
 INCIDENT, DRIFT = "2026-04-13-nas-mounts-after-power-loss", "mounts-as-they-were"

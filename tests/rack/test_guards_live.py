@@ -15,7 +15,7 @@ from blackstart.rack import enter
 from blackstart.rack.topology import PVE
 from blackstart.safety.guard import GUARDS, Request, run_guards
 from blackstart.safety.terms import Terms
-from tests.rack.command import eventually, on
+from tests.support.rack.command import eventually, on
 
 ALL_GUARDS_S = 20.0
 """Emulated processors take 50 ms for a process that hardware starts in one."""

@@ -20,8 +20,8 @@ from blackstart.replay.loading import Case
 from blackstart.replay.report import print_score
 from blackstart.replay.run import Replay
 from blackstart.reports.addresses import WIDE
-from tests.rack.drills import INVENTORY
 from tests.support.paths import ROOT
+from tests.support.rack.drills import INVENTORY
 
 CASE_S = DRILL_S + 2 * VERIFY_S + 1800.0
 """Each command of a replay has its own bound; this is for what does not keep its bound."""

@@ -18,9 +18,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.rack import enter
 from blackstart.rack.topology import PVE, Guest
 from blackstart.safety.open_faults import open_faults
-from tests.rack.command import on, rack
-from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told
-from tests.rack.inside import rack_network
+from tests.support.rack.command import on, rack
+from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told
+from tests.support.rack.network_namespace import rack_network
 
 RESET_S = 120.0
 ASK_S = 15.0

@@ -17,8 +17,9 @@ import pytest
 from blackstart.model.verdict import Verdict
 from blackstart.rack.network import BRIDGE
 from blackstart.safety.journal import journals, read
-from tests.rack.command import eventually, rack
-from tests.rack.sweeping import (
+from tests.support.paths import ROOT
+from tests.support.rack.command import eventually, rack
+from tests.support.rack.kill_sweep import (
     DRILLS,
     GRACE_S,
     HARNESS_S,
@@ -33,7 +34,6 @@ from tests.rack.sweeping import (
     traces,
     unrecovered,
 )
-from tests.support.paths import ROOT
 
 READY_S = 300.0
 NOBODYS_MAC = "02:00:5e:00:53:01"

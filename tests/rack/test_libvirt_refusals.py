@@ -13,10 +13,10 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.model.libvirt_guests import LXC
-from tests.rack.command import COLD_S, on, rack, slowness, status
-from tests.rack.drills import DrillRoom
-from tests.rack.typed import RESET_S, VERIFY_S, Decided, typed
+from tests.rack.verify_commands import RESET_S, VERIFY_S, Decided, typed
 from tests.support.paths import ROOT
+from tests.support.rack.command import COLD_S, on, rack, slowness, status
+from tests.support.rack.drills import DrillRoom
 
 INVENTORY = ROOT / "inventory" / "rack-libvirt.yaml"
 HOST, FILES = "kvm1", "/var/lib/extra"

@@ -16,9 +16,9 @@ from sushy import auth
 from blackstart.rack import ssh
 from blackstart.rack.home import Home
 from blackstart.rack.topology import PVE
-from tests.rack.command import boot_id, eventually, on, rack, reachable, status, timed
-from tests.rack.inside import rack_network
 from tests.support.paths import ROOT
+from tests.support.rack.command import boot_id, eventually, on, rack, reachable, status, timed
+from tests.support.rack.network_namespace import rack_network
 
 NAS = PVE.machine("nas1")
 BMC = f"https://{NAS.bmc_address}"

@@ -16,9 +16,9 @@ from blackstart.model.inventory import ComposeProject, Inventory
 from blackstart.model.observed import Observed
 from blackstart.pace import paced
 from blackstart.rehearsal.faults import restore_and_start_guests
-from tests.machine.hypervisor import change, hypervisor, spoil
-from tests.machine.machine import Machine
 from tests.machine.test_rehearsal import GUESTS, LEFT, RACK, judged, said, site_on, turn
+from tests.support.machines.hypervisor import change, hypervisor, spoil
+from tests.support.machines.machine import Machine
 
 BOOT_S = paced(60.0)
 """What has not booted after this time never will."""

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.loader.inventory import load
-from tests.rack.command import on, rack
-from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom
+from tests.support.rack.command import on, rack
+from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
 
 RESET_S = 120.0
 FILE = "test_nas_outage.py"

@@ -13,9 +13,9 @@ from ruamel.yaml import YAML
 
 from blackstart.loader.inventory import load
 from blackstart.rack.topology import PVE
-from tests.rack.command import eventually, on, rack, slowness
-from tests.rack.drills import INVENTORY, DrillRoom
-from tests.rack.typed import VERIFY_S, Decided, as_new, typed
+from tests.rack.verify_commands import VERIFY_S, Decided, as_new, typed
+from tests.support.rack.command import eventually, on, rack, slowness
+from tests.support.rack.drills import INVENTORY, DrillRoom
 
 __all__ = ["as_new"]
 

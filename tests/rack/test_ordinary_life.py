@@ -26,11 +26,11 @@ from click.testing import CliRunner
 from blackstart.cli.recover import halt, resume
 from blackstart.rack.record import Process
 from blackstart.safety.journal import journals, read
-from tests.rack.command import eventually, on
-from tests.rack.drills import INVENTORY
-from tests.rack.sweeping import HARNESS_S, Room, traces, unrecovered
+from tests.support.common.unprivileged_user import as_stranger, shared
 from tests.support.paths import ROOT
-from tests.unit.safety.users import as_stranger, shared
+from tests.support.rack.command import eventually, on
+from tests.support.rack.drills import INVENTORY
+from tests.support.rack.kill_sweep import HARNESS_S, Room, traces, unrecovered
 
 DRILL = "scenarios/test_nas_outage.py::test_nas_is_cut_off[nas1]"
 CTRL_C, CTRL_S, CTRL_Q = b"\x03", b"\x13", b"\x11"

@@ -22,9 +22,9 @@ from blackstart.rack import client
 from blackstart.rack.topology import PVE
 from blackstart.replay.bench import READY, inventory_with_changes
 from blackstart.safety.open_faults import open_faults
-from tests.rack.command import eventually, on, rack, slowness
-from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom
 from tests.support.paths import ROOT
+from tests.support.rack.command import eventually, on, rack, slowness
+from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
 
 FILE = "test_power_history.py"
 RESET_S = 120.0

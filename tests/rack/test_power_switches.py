@@ -24,10 +24,10 @@ from blackstart.loader.inventory import load
 from blackstart.rack import client, enter
 from blackstart.rack.topology import PVE
 from blackstart.safety.open_faults import open_faults
-from tests.rack.command import boot_id, eventually, on, reachable, slowness
-from tests.rack.drills import BOUND_S, COLOURING, INVENTORY
 from tests.support.paths import ROOT
-from tests.unit.drivers.switches.plugs import ShellyGen2, declare, serving
+from tests.support.rack.command import boot_id, eventually, on, reachable, slowness
+from tests.support.rack.drills import BOUND_S, COLOURING, INVENTORY
+from tests.support.servers.smart_plugs import ShellyGen2, declare, serving
 
 PASSWORD = "the password of the plugs"
 NODE, NAS, GUEST = "pve2", "nas1", "maas"

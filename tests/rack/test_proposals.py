@@ -17,9 +17,9 @@ import pytest
 from blackstart.forecast.model import Proposal
 from blackstart.loader.inventory import load
 from blackstart.reports.drill.summary import Summary
-from tests.rack.command import eventually, on, rack, slowness
-from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom
-from tests.rack.typed import BACKUPS_S, RESET_S, VERIFY_S, _idle, typed
+from tests.rack.verify_commands import BACKUPS_S, RESET_S, VERIFY_S, _idle, typed
+from tests.support.rack.command import eventually, on, rack, slowness
+from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
 
 WAITS = """\
 cat >/etc/systemd/system/uplink-wait-online.service <<'UNIT'

@@ -19,14 +19,14 @@ from proxmoxer.tools import Tasks
 from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
 from blackstart.rack.topology import PVE
 from tests.contract.conftest import vendor
-from tests.contract.pve_client import Api
-from tests.contract.pve_contract import (
+from tests.support.rack.command import eventually, on, rack
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_contract import (
     AuthenticationContract,
     RefusalContract,
     SchemaContract,
     Subject,
 )
-from tests.rack.command import eventually, on, rack
 
 __all__ = ["vendor"]
 NODE = PVE.machine("pve1")

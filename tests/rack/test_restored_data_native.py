@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.machine.running_site import NODE, running_site
-from tests.rack.upgrading import SETUP_S, Bench, bench
+from tests.support.machines.running_site import NODE, running_site
+from tests.support.rack.upgrade_runner import SETUP_S, Bench, bench
 
 OPEN = "import sqlite3, time; db = sqlite3.connect('/var/lib/{}/data.db', isolation_level=None)"
 UNIT = f"""\

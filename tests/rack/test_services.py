@@ -10,7 +10,7 @@ import pytest
 from blackstart.rack.seed import dns as zones
 from blackstart.rack.seed import maas
 from blackstart.rack.topology import PVE, Guest
-from tests.rack.command import eventually, on, rack
+from tests.support.rack.command import eventually, on, rack
 
 GUEST = "/usr/lib/blackstart-rack/guest"
 GUEST_BOOT_S = 120.0

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.safety.journal import journals, read
-from tests import wheel
-from tests.rack.command import eventually
+from tests.support.common import wheel
+from tests.support.rack.command import eventually
 
 STEP_S = 900.0
 SCENARIO = "scenarios/test_hidden_page.py"

@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.rack import network, record
 from blackstart.rack.home import RUNTIME
-from tests.rack.command import COLD_S, eventually, rack, status, timed
+from tests.support.rack.command import COLD_S, eventually, rack, status, timed
 
 SAVED_LIMIT_S = 20
 

@@ -30,11 +30,11 @@ from blackstart.reports.drill.allure_program import (
     ensure_allure_installed,
     find_node,
 )
-from tests.machine.machine import Machine, machine
-from tests.rack.command import on, rack, slowness
-from tests.rack.drills import BOUND_S, INVENTORY
-from tests.receiver import Receiver
+from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
+from tests.support.rack.command import on, rack, slowness
+from tests.support.rack.drills import BOUND_S, INVENTORY
+from tests.support.servers.notification_receiver import Receiver
 
 HOME = "/var/lib/site"
 KINDS = ("service", "timer")

@@ -11,11 +11,11 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from blackstart.rack.network import HANDLE
-from tests.rack.command import on
-from tests.rack.drills import INVENTORY
-from tests.rack.typed import as_new
-from tests.rack.upgrade_cases import CASES, Side
-from tests.rack.upgrading import Bench, Due, bench
+from tests.rack.verify_commands import as_new
+from tests.support.rack.command import on
+from tests.support.rack.drills import INVENTORY
+from tests.support.rack.upgrade_cases import CASES, Side
+from tests.support.rack.upgrade_runner import Bench, Due, bench
 
 __all__ = ["as_new"]
 SERVICES = ("unit", "reboot", "removal", "port", "configuration", "loop")

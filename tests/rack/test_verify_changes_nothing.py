@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.rack.command import on, rack
-from tests.rack.fingerprinting import difference, fingerprint, fingerprints, kinds
-from tests.rack.typed import VERIFY_S, as_new, typed
+from tests.rack.verify_commands import VERIFY_S, as_new, typed
+from tests.support.rack.command import on, rack
+from tests.support.rack.fingerprints import difference, fingerprint, fingerprints, kinds
 
 __all__ = ["as_new"]
 QUIET_S = 45.0

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.rack import enter
 from blackstart.rack.topology import PVE
-from tests.rack.typed import VERIFY_S, Decided, Typed, as_new, typed
+from tests.rack.verify_commands import VERIFY_S, Decided, Typed, as_new, typed
 
 __all__ = ["as_new"]
 

@@ -12,9 +12,9 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from blackstart.rack.topology import PVE
-from tests.rack.command import on, rack
-from tests.rack.typed import VERIFY_S, Decided, Key, Typed, as_new, typed
+from tests.rack.verify_commands import VERIFY_S, Decided, Key, Typed, as_new, typed
 from tests.support.paths import ROOT
+from tests.support.rack.command import on, rack
 
 __all__ = ["as_new"]
 WHOLE_S = 60.0

@@ -35,11 +35,10 @@ from blackstart.loader.inventory import load
 from blackstart.safety.halt import halt, resume
 from blackstart.safety.journal import Entry, Journal
 from blackstart.simulation.world import Lies, World
-
-from .drilling import Harness
-from .families import CASES, fault_of
-from .killing import copy, fork, scratch
-from .telling import Telling
+from tests.simulation.journal_text import Telling
+from tests.support.drills.fault_families import CASES, fault_of
+from tests.support.drills.harness import Harness
+from tests.support.drills.kill_points import copy, fork, scratch
 
 
 class Dead(BaseException):

@@ -15,9 +15,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.drills.fault_families import CASES
+from tests.support.drills.kill_points import scratch
+
 from .cases import tell
-from .families import CASES
-from .killing import scratch
 
 FOLDERS = sorted(path.parent for path in CASES.glob("*/commands"))
 GOLDEN = "journal.golden"

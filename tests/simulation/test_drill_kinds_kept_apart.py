@@ -26,10 +26,9 @@ from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-
-from .drilling import Harness
-from .families import shared_site
-from .site import site_of, twins_of
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of, twins_of
 
 SITE = shared_site()
 TODAY = datetime.fromtimestamp(EPOCH, UTC).date()

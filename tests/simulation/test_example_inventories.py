@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
 
 SITES = ROOT / "tests/sites"

@@ -3,7 +3,7 @@
 import re
 
 from blackstart.loader.inventory import parse
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
 
 DEMO = ROOT / "inventory/rack-demo.yaml"

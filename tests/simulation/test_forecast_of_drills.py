@@ -36,10 +36,9 @@ from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-
-from .drilling import Harness
-from .inventories import small_site
-from .site import site_of
+from tests.support.drills.harness import Harness
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 SITE = small_site()
 NOW = datetime.fromtimestamp(EPOCH, UTC)

@@ -12,9 +12,8 @@ from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
 from blackstart.simulation.world import Lies, World
-
-from .drilling import Harness
-from .families import CASES, fault_of
+from tests.support.drills.fault_families import CASES, fault_of
+from tests.support.drills.harness import Harness
 
 
 @cache

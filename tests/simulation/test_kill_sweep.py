@@ -11,10 +11,9 @@ import pytest
 
 from blackstart.model.fault_table import SHIPPED
 from blackstart.simulation.world import Lies
-
-from .families import FAMILIES, fault_of
-from .killing import scratch
-from .sweeping import sweep, sweep_forgetting, sweep_proving_nothing
+from tests.simulation.kill_sweep import sweep, sweep_forgetting, sweep_proving_nothing
+from tests.support.drills.fault_families import FAMILIES, fault_of
+from tests.support.drills.kill_points import scratch
 
 
 @pytest.fixture

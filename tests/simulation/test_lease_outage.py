@@ -17,10 +17,10 @@ from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from tests.support.drills import command_line
+from tests.support.drills.fault_families import CASES
+from tests.support.drills.harness import Harness
 
-from . import running
-from .drilling import Harness
-from .families import CASES
 from .test_maas_scenarios import MAAS_OUTAGE, SCENARIOS, reasons, site
 
 DHCP_OUTAGE = "test_dhcp_away_for_longer_than_a_lease"
@@ -113,7 +113,7 @@ def test_outage_of_all_of_maas_needs_a_max_duration(tmp_path: Path, limit: str) 
     inventory = tmp_path / "site.yaml"
     inventory.write_text((CASES / "with-dhcp.yaml").read_text().replace(consent, consent + limit))
     options = ("--simulated", f"--inventory={inventory}", "--collect-only", "-q", "-k", MAAS_OUTAGE)
-    output = running.run(tmp_path, "blackstart", "drill", *options).said
+    output = command_line.run(tmp_path, "blackstart", "drill", *options).said
     assert (f"{MAAS_OUTAGE}[dns1]" in output) == bool(limit), output
 
 

@@ -17,10 +17,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.simulation.drivers import SimulatedProbes
 from blackstart.simulation.snapshot import snapshot
 from blackstart.simulation.world import Lies, World
-
-from .drilling import Harness
-from .families import CASES, fault_of, shared_site
-from .site import site_of
+from tests.support.drills.fault_families import CASES, fault_of, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
 
 FAMILIES = ("reboot", "power-cut", "cold-start", "guest-stop", "guest-wipe", "guest-reboot")
 

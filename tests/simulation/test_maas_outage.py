@@ -12,12 +12,12 @@ import pytest
 from blackstart.errors import DriverError, Refusal
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-from tests.unit.invariants.site import seen
-from tests.unit.model.maas_site import WELL, rack
+from tests.support.drills.fault_families import CASES, fault_of, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.maas_site import WELL, rack
 
 from .cases import tell
-from .drilling import Harness
-from .families import CASES, fault_of, shared_site
 
 REASONS = {
     "wrong key": "401 the key's secret (its third part) is wrong",

@@ -17,10 +17,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.plugin.targets import SERVING
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import CASES
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .drilling import Harness
-from .families import CASES
 
 Scenario = Callable[[Drill, str], None]
 

@@ -10,10 +10,9 @@ import pytest
 from blackstart.drill import DrillFailed
 from blackstart.loader.inventory import load
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import CASES
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .drilling import Harness
-from .families import CASES
 
 SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_nas_outage.py"))[
     "test_nas_is_away_while_a_client_boots"

@@ -23,10 +23,9 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.simulation import world as simulation
 from blackstart.simulation.host import Unit
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import CASES, promises
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .drilling import Harness
-from .families import CASES, promises
 
 BOTH = {"protocols": ["nfs", "smb"], "max_duration": "10m"}
 

@@ -15,10 +15,9 @@ from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
 from blackstart.simulation.snapshot import SimulatedCircumstances, unavailable
 from blackstart.simulation.world import World
-
-from .drilling import Harness
-from .families import CASES, fault_of
-from .site import site_of
+from tests.support.drills.fault_families import CASES, fault_of
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
 
 
 @cache

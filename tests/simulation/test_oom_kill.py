@@ -14,8 +14,8 @@ from blackstart.model.service_target import ServiceTarget
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from blackstart.simulation.world import Lies, World
+from tests.support.drills.harness import Harness
 
-from .drilling import Harness
 from .test_plain_hosts import FILE, run_to_end, run_to_open_fault
 
 SERVICE = ServiceTarget("box", "named.service", "unit")

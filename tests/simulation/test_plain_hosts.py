@@ -22,10 +22,10 @@ from blackstart.loader.inventory import load, parse
 from blackstart.model.deadman import DeadMan
 from blackstart.model.subjects import subjects_of
 from blackstart.simulation.world import Lies, World
+from tests.support.drills.command_line import run
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness
 
-from .drilling import Harness
-from .families import shared_site
-from .running import run
 from .test_recover_released import leave_open
 
 FILE = Path(__file__).with_name("plain-host.yaml")

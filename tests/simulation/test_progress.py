@@ -11,10 +11,10 @@ from blackstart.drill import DrillFailed
 from blackstart.faults.reboot import reboot
 from blackstart.invariants import guests_boot
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.guest_copies import LiesOfCopies
+from tests.support.drills.harness import Harness, Watcher
 
-from .copying import LiesOfCopies
-from .drilling import Harness, Watcher
-from .families import shared_site
 from .test_rehearsal import SCENARIO, TURN
 from .test_upgrade import Told, tried  # noqa: F401 - a fixture
 

@@ -18,10 +18,10 @@ from blackstart.safety.halt import halt, resume
 from blackstart.safety.journal import Entry, Journal
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.drills.kill_points import scratch
 
-from .drilling import Harness
-from .families import fault_of, shared_site
-from .killing import scratch
 from .random_worlds import TARGETS, Drawn, draw
 
 SEEDS = 200

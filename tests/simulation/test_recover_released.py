@@ -21,10 +21,9 @@ from blackstart.model.undo import Redeploy
 from blackstart.safety.journal import FILE_NAME, Journal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.world import Lies, World
+from tests.support.drills.fault_families import fault_of, site_for
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .drilling import Harness
-from .families import fault_of, site_for
 
 RELEASED = ROOT / "tests/released"
 FAMILY_COUNTS = {"5f579ac": 16, "5cc2fd6e": 21, "befa9636": 27}

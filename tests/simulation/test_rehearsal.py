@@ -18,11 +18,10 @@ from blackstart.rehearsal import copy_inspection as copy_look
 from blackstart.rehearsal.faults import restore_and_start_guests
 from blackstart.rehearsal.model import RestoreBatch
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import copies, shared_site
+from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .copying import CUT_OFF, LiesOfCopies
-from .drilling import Harness
-from .families import copies, shared_site
 
 SCENARIOS = ROOT / "scenarios"
 SCENARIO = runpy.run_path(str(SCENARIOS / "test_restore.py"))

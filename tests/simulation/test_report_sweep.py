@@ -21,10 +21,9 @@ from blackstart.drill.clock import DrillAborted
 from blackstart.faults.base import Fault
 from blackstart.safety.journal import Journal
 from blackstart.simulation.world import Lies, World
-
-from .drilling import Harness, Watcher
-from .families import fault_of, promises, shared_site
-from .killing import scratch
+from tests.support.drills.fault_families import fault_of, promises, shared_site
+from tests.support.drills.harness import Harness, Watcher
+from tests.support.drills.kill_points import scratch
 
 DRILLS: dict[str, Callable[[], tuple[Fault, ...]]] = {
     "nas-block": lambda: (fault_of("nas-block"),),

@@ -10,11 +10,10 @@ from blackstart.faults.base import Proof, Reversibility
 from blackstart.faults.service_base import ServiceFault
 from blackstart.model.changes import StopUnit
 from blackstart.simulation.world import World
-from tests.unit.faults.fake_engine import EngineHost
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness
+from tests.support.hosts.fake_docker import EngineHost
 from tests.unit.services.stock_host import Host
-
-from .drilling import Harness
-from .families import shared_site
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 import pytest
 
 from blackstart.plugin.simulated import NOTHING_PROVEN
-from tests.simulation.running import Ran, run, start
+from tests.support.drills.command_line import Ran, run, start
 from tests.support.paths import ROOT
 
 RACK = f"--inventory={ROOT}/inventory/rack.yaml"

@@ -19,12 +19,11 @@ from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import World
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .drilling import Harness
-from .families import shared_site
-from .site import site_of
+from tests.support.sites.simulated import site_of
 
 
 def drill(root: Path, *, simulated: bool) -> Recorded:

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from .running import run
+from tests.support.drills.command_line import run
 
 INVENTORY = """\
 site: home

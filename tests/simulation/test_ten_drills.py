@@ -26,8 +26,8 @@ from blackstart.monitoring.schedule import Schedule, format_service
 from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
 from blackstart.runtime import location
 from tests import preloaded
-from tests.receiver import Receiver
 from tests.support.paths import ROOT
+from tests.support.servers.notification_receiver import Receiver
 from tests.unit.plugin.test_plugin import inventory_text
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
@@ -38,7 +38,7 @@ import pytest
 sys.path.insert(0, {str(ROOT)!r})
 from blackstart.reports.drill import files
 from blackstart.safety.journal import Journal
-from tests.simulation.site import site_of
+from tests.support.sites.simulated import site_of
 from blackstart.simulation.world import Lies, World
 
 told = json.loads(Path("world.json").read_text())

@@ -24,11 +24,10 @@ from blackstart.safety.halt import halt
 from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
+from tests.support.drills.fault_families import mark, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of, twins_of
 from tests.unit.safety.test_every_guard_can_refuse import REFUSED
-
-from .drilling import Harness
-from .families import mark, shared_site
-from .site import site_of, twins_of
 
 SITE = shared_site()
 STOP = stop_service("box", "docker.service")

@@ -40,12 +40,11 @@ from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 from blackstart.twin.site.record import record_failed_boot
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
+from tests.support.drills.fault_families import promises, shared_site
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .drilling import Harness
-from .families import promises, shared_site
-from .site import site_of, twins_of
+from tests.support.sites.simulated import site_of, twins_of
 
 SITE = shared_site()
 NOW = datetime.fromtimestamp(EPOCH, UTC)

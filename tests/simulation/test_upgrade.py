@@ -37,11 +37,10 @@ from blackstart.reports.evidence.page import page
 from blackstart.simulation.world import World
 from blackstart.upgrades.jobs import SHELL
 from blackstart.upgrades.model import Image, Package, Upgrade
+from tests.support.drills.fault_families import copies, shared_site
+from tests.support.drills.guest_copies import LiesOfCopies
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
-
-from .copying import LiesOfCopies
-from .drilling import Harness
-from .families import copies, shared_site
 
 SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_upgrade.py"))
 BOOT_S, UPGRADE_S = 60.0, 100.0

@@ -14,8 +14,8 @@ from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import FINDINGS, decide
 from blackstart.verification.preconditions import PROBLEMS, precondition_findings
-from tests.sites import loading
-from tests.unit.checks.calling import CHECKS
+from tests.support.checks.check_runner import CHECKS
+from tests.support.sites import site_loader
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def before_reboot(tmp_path, monkeypatch):
         checks=CHECKS,
     ):
         path, findings = tmp_path / "site", tmp_path / "findings.json"
-        shutil.copytree(loading.HERE / site, path, dirs_exist_ok=True)
+        shutil.copytree(site_loader.HERE / site, path, dirs_exist_ok=True)
         for name, changes in {"proxmox.yaml": api or {}, "inventory.yaml": inventory or {}}.items():
             document = yaml.safe_load((path / name).read_text())
             # The changes come first, because the first pattern that matches a path answers it.
@@ -51,7 +51,7 @@ def before_reboot(tmp_path, monkeypatch):
 
         @contextmanager
         def connect(*_, **__):
-            with loading.connect(path) as connected:
+            with site_loader.connect(path) as connected:
                 collect = connected.facts
                 connected.facts = lambda *a, **k: collect(*a, **k).model_copy(update=facts or {})
                 yield connected

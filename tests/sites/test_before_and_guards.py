@@ -18,11 +18,11 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.faults.base import FaultPlan, Reversibility
 from blackstart.safety.guard import GUARDS, Request, run_guards
 from blackstart.verification import checks
-from tests.sites.loading import site_answer
 from tests.sites.test_ceph import ceph
 from tests.sites.test_declaring_less import Lab
 from tests.sites.test_k3s_etcd import LOGIN, ON_NODES, k3s_facts
 from tests.sites.test_preconditions import UPS, backup, never_down, on
+from tests.support.sites.site_loader import site_answer
 
 SHARED = ("quorum", "redundancy", "busy", "storage", "ups", "guest-locks", "never-down")
 K3S = {"k3s": {"servers": [*ON_NODES], **LOGIN}}

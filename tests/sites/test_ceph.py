@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.unit.clusters.ceph_hosts import HOSTS, NO_KEYRING, TIMEOUT, output
+from tests.support.vendors.ceph_hosts import HOSTS, NO_KEYRING, TIMEOUT, output
 
 
 def ceph(*arguments, **changes):

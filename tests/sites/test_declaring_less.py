@@ -43,10 +43,9 @@ from blackstart.model.census import Census, with_census_additions
 from blackstart.model.finding import FINDINGS, decide
 from blackstart.model.proxmox_guests import PROXMOX
 from blackstart.safety.guard import GUARDS, Request, run_guards
-from tests.unit.checks.calling import CHECKS
-from tests.unit.support import inner
-
-from . import loading
+from tests.support.checks.check_runner import CHECKS
+from tests.support.common import inline_pytest
+from tests.support.sites import site_loader
 
 TODAY = datetime.now(UTC).date()
 FILES = ("guest_boot", "guest_volumes", "mounts", "visibility")
@@ -60,10 +59,12 @@ class Lab:
     """A recorded site whose state a test changes."""
 
     def __init__(self, name, tmp_path, monkeypatch):
-        self.path = shutil.copytree(loading.HERE / name, tmp_path / name)
+        self.path = shutil.copytree(site_loader.HERE / name, tmp_path / name)
         self.document = yaml.safe_load((self.path / "inventory.yaml").read_text())
         common = ["cluster.yaml"] * (name == "two-nodes") + ["proxmox.yaml"]
-        self.api = loading.Api(self.path / "proxmox.yaml", *(loading.COMMON / it for it in common))
+        self.api = site_loader.Api(
+            self.path / "proxmox.yaml", *(site_loader.COMMON / it for it in common)
+        )
         self.changed, self.silent = {}, set()
         self.api.answers.insert(0, self.changed)
         if name == "debian-nfs":
@@ -73,7 +74,7 @@ class Lab:
             )
         self.reload()
         monkeypatch.setenv("TOKEN", "look@pve!audit=00000000-0000-4000-8000-000000000000")
-        monkeypatch.setattr(wiring, "SystemClock", loading.Clock)
+        monkeypatch.setattr(wiring, "SystemClock", site_loader.Clock)
         monkeypatch.setattr(pvesh, "COLLECT_S", 0.0)
         monkeypatch.setattr(pvesh, "RECENT_S", 0.05)
         monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: self.run(*given, **more))
@@ -87,7 +88,7 @@ class Lab:
     def reload(self):
         self.hosts = {}
         for name, node in self.document["nodes"].items():
-            self.hosts[name] = loading.host(name, node["address"], self.path / f"{name}.look")
+            self.hosts[name] = site_loader.host(name, node["address"], self.path / f"{name}.look")
             self.hosts[name]["kinds"] = SectionOutput(("proxmox",) if node.get("api") else ())
 
     def run(self, host, command, *, timeout_s, stdin=None):
@@ -98,7 +99,7 @@ class Lab:
             return CommandResult(0, "".join(self.running_on(host)), "")
         if "kinds" in (stdin or "") and host in self.silent:
             raise Unreachable(f"{host}: the connection broke")
-        return loading.Runner(self.hosts).run(host, command, timeout_s=timeout_s, stdin=stdin)
+        return site_loader.Runner(self.hosts).run(host, command, timeout_s=timeout_s, stdin=stdin)
 
     def pvesh(self, index, line):
         try:
@@ -196,7 +197,7 @@ def verify(pytester, document, node):
     files = (str(CHECKS / f"test_{name}.py") for name in FILES)
     options = ("--inventory", "lab.yaml", "--findings", "found.json", "--census-file=census.json")
     quiet = ("-q", "--tb=no", "--assert=plain", "--together", "-p", "blackstart.plugin.census")
-    inner.run(pytester, *files, *options, *quiet)
+    inline_pytest.run(pytester, *files, *options, *quiet)
     census = Census.model_validate_json((pytester.path / "census.json").read_bytes())
     inventory = with_census_additions(inventory_of(document), census)
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
@@ -383,11 +384,13 @@ def test_the_printed_tolerance_lifts_the_refusal(lab_of):
 
 @pytest.mark.parametrize("returns", [True, False])
 def test_containers_outside_compose_must_run_again(monkeypatch, returns):
-    path = loading.HERE / "debian-13-docker"
+    path = site_loader.HERE / "debian-13-docker"
     document = yaml.safe_load((path / "inventory.yaml").read_text())
     document.pop("compose", None)
-    said = loading.host("docker1", "192.0.2.21", path / "docker1.look") | {"kinds": SectionOutput()}
-    runner = loading.Runner({"docker1": said})
+    said = site_loader.host("docker1", "192.0.2.21", path / "docker1.look") | {
+        "kinds": SectionOutput()
+    }
+    runner = site_loader.Runner({"docker1": said})
     monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: runner.run(*given, **more))
 
     def reboot():

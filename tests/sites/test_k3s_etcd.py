@@ -9,7 +9,7 @@ import pytest
 from blackstart import reboot
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.simulation.snapshot import observed
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety import guarding
 
 LOGIN = {"token": "env:TOKEN", "ca": "file:/etc/ca.pem"}

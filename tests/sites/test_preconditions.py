@@ -9,8 +9,8 @@ import pytest
 from blackstart.model.facts import ProxmoxClusterFacts
 from blackstart.model.finding import Origin
 from blackstart.model.observed import Observed
-from tests.sites.loading import site_answer
-from tests.unit.checks.calling import CHECKS
+from tests.support.checks.check_runner import CHECKS
+from tests.support.sites.site_loader import site_answer
 
 WEB, PIHOLE = "nodes/pve1/qemu/100/config", "nodes/pve2/lxc/101/config"
 SCRUB = "  pool: tank\n  scan: scrub in progress since Sun Nov  8 00:24:01 2026"

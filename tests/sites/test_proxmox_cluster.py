@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sites.loading import NOW, site_answer
+from tests.support.sites.site_loader import NOW, site_answer
 
 DAY_S = 86_400
 CONTAINER = site_answer("nodes/pve2/lxc/101/config")

@@ -16,10 +16,9 @@ from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.applicability import apply_not_applicable
 from blackstart.model.finding import FINDINGS, Finding, decide
-from tests.unit.checks.calling import CHECKS
-from tests.unit.support import inner
-
-from . import loading
+from tests.support.checks.check_runner import CHECKS
+from tests.support.common import inline_pytest
+from tests.support.sites import site_loader
 
 OWNERS_WORD = re.compile(r"power_returns_by_itself|configuration_copy_.*")
 """No host shows what follows a power cut, or where copies are kept: both are declared."""
@@ -29,7 +28,7 @@ def checked(pytester: pytest.Pytester, path: Path) -> tuple[Finding, ...]:
     """What every check says of the site, asked as ``verify`` asks."""
     words = ("--inventory", str(path / "inventory.yaml"), "--findings", "found.json")
     quiet = ("-q", "--tb=no", "--assert=plain", "--together")
-    inner.run(pytester, str(CHECKS), *words, *quiet)
+    inline_pytest.run(pytester, str(CHECKS), *words, *quiet)
     return FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
 
 
@@ -41,11 +40,11 @@ def thankful(path: Path) -> set[str]:
     return {match[1] for match in found if match}
 
 
-@pytest.mark.parametrize("path", loading.SITES, ids=lambda path: path.name)
+@pytest.mark.parametrize("path", site_loader.SITES, ids=lambda path: path.name)
 def test_a_healthy_site_may_be_rebooted_and_is_told_only_what_helps(
     path: Path, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
+    monkeypatch.setattr(wiring, "connect", lambda *_, **__: site_loader.connect(path))
     inventory, today = load(path / "inventory.yaml"), datetime.now(UTC).date()
     found = apply_not_applicable(checked(pytester, path), inventory)
     told: set[str] = set()
@@ -73,10 +72,10 @@ def test_only_what_could_hide_a_blocker_keeps_a_site_from_a_go(
 ) -> None:
     """One source of a healthy host gives no answer: a warning's own, or one of critical checks."""
     path = pytester.path / "site"
-    shutil.copytree(loading.HERE / "debian-12-docker", path)
+    shutil.copytree(site_loader.HERE / "debian-12-docker", path)
     with (path / "docker1.look").open("a") as look:
         look.write(f"== {section} !\nno answer within 5 s\n")
-    monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
+    monkeypatch.setattr(wiring, "connect", lambda *_, **__: site_loader.connect(path))
     inventory = load(path / "inventory.yaml")
     act = parse_act("reboot:docker1", inventory)
     found = apply_not_applicable(checked(pytester, path), inventory)
@@ -88,15 +87,15 @@ def test_only_what_could_hide_a_blocker_keeps_a_site_from_a_go(
 def test_a_reboot_is_warned_of_a_mount_that_hangs(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    path, healthy = loading.HERE / "truenas", loading.host
+    path, healthy = site_loader.HERE / "truenas", site_loader.host
 
     def without_its_nas(name: str, address: str, file: Path) -> dict[str, SectionOutput]:
         said = healthy(name, address, file)
         lines = (line.replace(". /mnt/", "lost /mnt/") for line in said["content"].lines)
         return said | {"content": SectionOutput(tuple(lines))}
 
-    monkeypatch.setattr(loading, "host", without_its_nas)
-    monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
+    monkeypatch.setattr(site_loader, "host", without_its_nas)
+    monkeypatch.setattr(wiring, "connect", lambda *_, **__: site_loader.connect(path))
     inventory = load(path / "inventory.yaml")
     found = apply_not_applicable(checked(pytester, path), inventory)
     act = parse_act("reboot:docker1", inventory)

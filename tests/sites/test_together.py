@@ -10,10 +10,9 @@ import pytest
 from blackstart.connect import wiring
 from blackstart.errors import UsageError
 from blackstart.model.finding import FINDINGS, Finding
-from tests.unit.checks.calling import CHECKS
-from tests.unit.support import inner
-
-from . import loading
+from tests.support.checks.check_runner import CHECKS
+from tests.support.common import inline_pytest
+from tests.support.sites import site_loader
 
 FILES = ("test_last_boot.py", "test_guest_boot.py", "test_addresses.py", "test_backups.py")
 SKIPS_ONE = """
@@ -28,12 +27,12 @@ def pytest_runtest_setup(item):
 @pytest.fixture
 def site(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Two nodes: a guest would stay off, and a fact of the second is not read."""
-    path = shutil.copytree(loading.HERE / "two-nodes", pytester.path / "site")
+    path = shutil.copytree(site_loader.HERE / "two-nodes", pytester.path / "site")
     api = path / "proxmox.yaml"
     api.write_text(api.read_text().replace("onboot: 1", "onboot: 0", 1))
     with (path / "pve2.look").open("a") as look:
         look.write("== killed !\nno answer within 5 s\n")
-    monkeypatch.setattr(wiring, "connect", lambda *_, **__: loading.connect(path))
+    monkeypatch.setattr(wiring, "connect", lambda *_, **__: site_loader.connect(path))
     return path
 
 
@@ -41,7 +40,7 @@ def ran(pytester: pytest.Pytester, site: Path, *more: str) -> tuple[int, int, tu
     """The number of items, the exit code, and the findings."""
     words = ("--inventory", str(site / "inventory.yaml"), "--findings", "found.json")
     files = (str(CHECKS / name) for name in FILES)
-    result = inner.run(pytester, *files, *words, "--noconftest", "-q", "--tb=no", *more)
+    result = inline_pytest.run(pytester, *files, *words, "--noconftest", "-q", "--tb=no", *more)
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     return sum(result.parseoutcomes().values()), result.ret, found
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from .drivers import sshd as server
+from tests.support.servers import sshd as server
 
 
 @pytest.fixture

@@ -18,8 +18,8 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found, Unproven
 from blackstart.model.inventory import Inventory
 from blackstart.upgrades import collect as due
-from tests.unit.checks.calling import call
-from tests.unit.checks.host_boots import Said
+from tests.support.checks.check_runner import call
+from tests.support.checks.host_boots import Said
 
 from .host import Host
 from .table import CRITICAL, Drift

@@ -16,7 +16,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Section, SectionOutput, ShellFile, run
 from blackstart.upgrades import collect as due
 from tests import programs
-from tests.machine.machine import Machine, machine
+from tests.support.machines.machine import Machine, machine
 
 START = Path(__file__).with_name("start.sh")
 TIMEOUT_S = 240.0

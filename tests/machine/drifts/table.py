@@ -11,7 +11,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.unit.checks.calling import CHECKS, checks_in
+from tests.support.checks.check_runner import CHECKS, checks_in
 
 HOST_FIXTURES = {"host", "machine", "inventory", "host_boot_facts", "pending_upgrades"}
 _TABLE = yaml.safe_load(Path(__file__).with_name("drifts.yaml").read_text())

@@ -13,7 +13,8 @@ from blackstart.rack.standins.k3s import cluster as module
 from blackstart.rack.standins.k3s import members as views
 from blackstart.rack.standins.k3s.cluster import Configuration, NotStarted, await_address
 from blackstart.rack.standins.k3s.members import Members
-from tests.contract.k3s_cluster import (
+from tests.support.servers.tls_server import Authority
+from tests.support.vendors.k3s_cluster import (
     CONVERGES_S,
     ENDS_S,
     GRACE_S,
@@ -22,7 +23,6 @@ from tests.contract.k3s_cluster import (
     cluster,
     launch,
 )
-from tests.unit.drivers.tls_server import Authority
 
 ELSEWHERE = "192.0.2.73"
 """No machine that runs this has it (RFC 5737)."""

@@ -10,17 +10,17 @@ from typing import Any
 import pytest
 
 from blackstart.rack.standins.maas.endpoints import make_router
-from tests.contract import maas_account
-from tests.contract.maas_recorded import SCHEMA_FILE, Exchange, exchanges, needs_recordings
-from tests.contract.maas_replay import (
+from tests.support.vendors import maas_coverage
+from tests.support.vendors.maas_recorded import SCHEMA_FILE, Exchange, exchanges, needs_recordings
+from tests.support.vendors.maas_recorded_state import first_state
+from tests.support.vendors.maas_replay import (
     Replayer,
     excused,
     held_to,
     recorded_kinds,
     set_the_scene,
 )
-from tests.contract.maas_scene import first_state
-from tests.contract.maas_standin import standing_in, write_images
+from tests.support.vendors.maas_standin import standing_in, write_images
 
 pytestmark = needs_recordings
 STALE_NOW = 1795183991
@@ -76,4 +76,4 @@ def test_every_maas_stand_in_endpoint_is_in_the_vendors_schema() -> None:
 
 def test_every_maas_driver_call_has_a_recorded_response() -> None:
     held = {exchange.endpoint for exchange in HELD if exchange.status == 200}
-    assert held >= set(maas_account.CALLED)
+    assert held >= set(maas_coverage.CALLED)

@@ -17,8 +17,8 @@ from blackstart.rack.standins.maas.server import Api
 from blackstart.rack.standins.maas.store import Store
 from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD
 from blackstart.rack.topology import PVE
-from tests.contract.maas_rack import racks_state
-from tests.contract.maas_standin import STOPPED, StandIn, standing_in
+from tests.support.vendors.maas_rack import racks_state
+from tests.support.vendors.maas_standin import STOPPED, StandIn, standing_in
 
 MAC, ADDRESS = "bc:24:11:77:00:99", "10.77.0.99"
 FORM = {"ip": ADDRESS, "mac_address": MAC}

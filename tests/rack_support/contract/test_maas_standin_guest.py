@@ -23,10 +23,10 @@ from blackstart.rack.standins.maas.shipping import (
     initial_snap_files,
 )
 from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
-from tests.contract.maas_rack import ADMINISTRATOR, ONLOOKER, SETTINGS, racks_state
-from tests.contract.maas_recorded import CONTRACT
-from tests.contract.maas_standin import STOPPED, FakeUnits, standing_in
-from tests.contract.shipped_files import laid_out, python
+from tests.support.rack.standin_files import laid_out, python
+from tests.support.vendors.maas_rack import ADMINISTRATOR, ONLOOKER, SETTINGS, racks_state
+from tests.support.vendors.maas_recorded import CONTRACT
+from tests.support.vendors.maas_standin import STOPPED, FakeUnits, standing_in
 
 TREE = TREES / "maas"
 CLEAN = TREE / "usr/lib/blackstart-rack/forget-host-entries"

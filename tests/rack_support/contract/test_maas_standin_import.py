@@ -18,8 +18,8 @@ import pytest
 from blackstart.rack.standins.maas.imagesync import MIB, Job, Parameters, load_parameters
 from blackstart.rack.standins.maas.importer import Ballast, GuestMemory, run
 from blackstart.rack.topology import PVE
-from tests.contract.maas_rack import racks_state
-from tests.contract.maas_standin import QUICK, StandIn, image_sets, standing_in, write_images
+from tests.support.vendors.maas_rack import racks_state
+from tests.support.vendors.maas_standin import QUICK, StandIn, image_sets, standing_in, write_images
 
 SLOW = Parameters(resources=3, concurrency=3, mib_each=1, memory_share=0.0, sync_s=60, hold_s=0)
 RUN = """

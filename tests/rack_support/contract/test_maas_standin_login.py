@@ -14,8 +14,8 @@ from blackstart.rack.standins.maas import API_ROOT
 from blackstart.rack.standins.maas.client import Client, Refusal
 from blackstart.rack.standins.maas.endpoints import make_router
 from blackstart.rack.standins.maas.routing import Endpoint
-from tests.contract.maas_rack import racks_state
-from tests.contract.maas_standin import LOOPBACK, StandIn, standing_in
+from tests.support.vendors.maas_rack import racks_state
+from tests.support.vendors.maas_standin import LOOPBACK, StandIn, standing_in
 
 CLOSED = [endpoint for endpoint in make_router().endpoints if not endpoint.open_to_all]
 ADMINISTRATORS = [endpoint for endpoint in CLOSED if endpoint.admin]

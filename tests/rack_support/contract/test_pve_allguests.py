@@ -10,8 +10,8 @@ import pytest
 from blackstart.rack.standins.pve import allguests
 from blackstart.rack.standins.pve.allguests import start_all, stop_all
 from blackstart.rack.standins.pve.tasks import Finished
-from tests.contract.pve_schema import ABSENT, CAPTURES
-from tests.contract.pve_site import SiteNode, members_file
+from tests.support.vendors.pve_schema import ABSENT, CAPTURES
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 VM = "memory: 128\nonboot: {onboot}\nscsi0: {store}:{vmid}/disk.raw,size=1G\n{startup}"
 

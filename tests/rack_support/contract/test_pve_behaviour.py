@@ -12,9 +12,9 @@ import pytest
 
 from blackstart.rack.standins.pve.accounts import hashed_token
 from blackstart.rack.standins.pve.errors import Died
-from tests.contract.pve_client import Api
-from tests.contract.pve_schema import ABSENT, CAPTURES
-from tests.contract.pve_site import SiteNode
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_schema import ABSENT, CAPTURES
+from tests.support.vendors.pve_site import SiteNode
 
 VM = "agent: 1\nmemory: 256\nname: vm100\nscsi0: local:100/disk.raw,size=1G\n"
 GUEST = "/nodes/pve1/qemu/100"

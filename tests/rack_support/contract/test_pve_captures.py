@@ -20,11 +20,11 @@ import requests
 from blackstart.rack.standins.pve import members
 from blackstart.rack.standins.pve.accounts import hashed_token
 from blackstart.rack.standins.pve.errors import BadParameters
-from tests.contract.pve_captures import Capture, differences, exchanges, read_capture
-from tests.contract.pve_client import Api
-from tests.contract.pve_contract import objections
-from tests.contract.pve_schema import ABSENT, CAPTURES, Schema
-from tests.contract.pve_site import SiteNode
+from tests.support.vendors.pve_captures import Capture, differences, exchanges, read_capture
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_contract import objections
+from tests.support.vendors.pve_schema import ABSENT, CAPTURES, Schema
+from tests.support.vendors.pve_site import SiteNode
 
 GIB = 2**30
 OTHER_NODE = {

@@ -16,11 +16,11 @@ from cryptography import x509
 from blackstart.rack.standins.pve import broadcast
 from blackstart.rack.standins.pve.errors import Died
 from blackstart.rack.standins.pve.server import Forwarder, make_app, unreachable
-from tests.contract.pve_captures import read_capture
-from tests.contract.pve_client import Api, client
-from tests.contract.pve_schema import ABSENT, CAPTURES
-from tests.contract.pve_served import Served, served
-from tests.contract.pve_site import (
+from tests.support.servers.app_server import Served, served
+from tests.support.vendors.pve_captures import read_capture
+from tests.support.vendors.pve_client import Api, client
+from tests.support.vendors.pve_schema import ABSENT, CAPTURES
+from tests.support.vendors.pve_site import (
     LOOPBACK,
     SiteNode,
     make_secrets,

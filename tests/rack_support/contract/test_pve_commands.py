@@ -13,8 +13,8 @@ from blackstart.rack.standins.pve.errors import Died
 from blackstart.rack.standins.pve.layout import Layout
 from blackstart.rack.standins.pve.mounts import Space
 from blackstart.rack.standins.pve.storage import Storage
-from tests.contract.pve_schema import ABSENT, CAPTURES
-from tests.contract.pve_site import SiteNode
+from tests.support.vendors.pve_schema import ABSENT, CAPTURES
+from tests.support.vendors.pve_site import SiteNode
 
 Run = Callable[..., tuple[int, str, str]]
 CONFIG = """\

@@ -13,16 +13,16 @@ from blackstart.rack.standins.pve.configkeys import KEYS, GuestKind
 from blackstart.rack.standins.pve.endpoints import make_router
 from blackstart.rack.standins.pve.routing import Endpoint
 from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
-from tests.contract.pve_client import Api
-from tests.contract.pve_contract import (
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_contract import (
     AuthenticationContract,
     RefusalContract,
     SchemaContract,
     Subject,
     objections,
 )
-from tests.contract.pve_schema import Schema
-from tests.contract.pve_site import SiteNode, members_file
+from tests.support.vendors.pve_schema import Schema
+from tests.support.vendors.pve_site import SiteNode, members_file
 
 VM = """\
 agent: 1

@@ -8,9 +8,9 @@ from __future__ import annotations
 import pytest
 
 from blackstart.rack.standins.pve.errors import Died
-from tests.contract.pve_client import Api
-from tests.contract.pve_schema import ABSENT, CAPTURES
-from tests.contract.pve_site import SiteNode
+from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_schema import ABSENT, CAPTURES
+from tests.support.vendors.pve_site import SiteNode
 
 UEFI = """\
 bios: ovmf

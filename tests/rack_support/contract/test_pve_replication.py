@@ -30,7 +30,13 @@ from blackstart.rack.standins.pve.replication.service import (
     watch_quorum,
 )
 from blackstart.rack.standins.pve.replication.tree import Tree
-from tests.contract.pve_cluster_fs import ARRIVES_S, CONVERGES_S, NODES, FileSystemNode, await_that
+from tests.support.vendors.pve_cluster_fs import (
+    ARRIVES_S,
+    CONVERGES_S,
+    NODES,
+    FileSystemNode,
+    await_that,
+)
 
 Cluster = tuple[FileSystemNode, FileSystemNode]
 VM = "nodes/pve1/qemu-server/100.conf"

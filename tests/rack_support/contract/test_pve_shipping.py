@@ -18,8 +18,8 @@ from blackstart.rack.standins.pve.shipping import (
     files_to_install,
     unit_aliases,
 )
-from tests.contract.pve_site import TOPOLOGY
-from tests.contract.shipped_files import laid_out, python
+from tests.support.rack.standin_files import laid_out, python
+from tests.support.vendors.pve_site import TOPOLOGY
 
 COMMANDS = ("qm", "pct", "pvesm", "pvecm")
 HEAVY = ("aiohttp", "asyncio", "ssl", "blackstart")

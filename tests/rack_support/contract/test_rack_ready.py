@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.rack.seed import files
 from tests import programs
-from tests.contract.k3s_cluster import TOKEN, Cluster, await_that, cluster
+from tests.support.vendors.k3s_cluster import TOKEN, Cluster, await_that, cluster
 
 pytestmark = programs.needs("curl")
 READY = files.TREES / "machine/usr/lib/blackstart-rack/ready"

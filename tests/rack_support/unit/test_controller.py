@@ -9,7 +9,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from blackstart.rack.controller import Controller, command_app
 from blackstart.rack.errors import MachineError
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 
 class RecordedMachine:

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.rack import doors
 from blackstart.rack.topology import TOPOLOGIES, Topology
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 
 async def test_readiness_scan_returns_only_requested_hosts_that_accept_a_connection(

@@ -13,7 +13,7 @@ from blackstart.rack import failed_units, readiness
 from blackstart.rack.errors import MachineError
 from tests.rack_support.unit.programs import program
 from tests.rack_support.unit.test_readiness import home, rack  # noqa: F401 - fixtures
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 UNIT = "mnt-nas-vms.mount"
 SSH = """

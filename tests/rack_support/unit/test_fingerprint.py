@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.rack.fingerprinting import TEXT, difference, kinds
+from tests.support.rack.fingerprints import TEXT, difference, kinds
 
 MAAS = "var/snap/maas/common/maas"
 LEASES = f"{MAAS}/dhcp/dhcpd.leases"

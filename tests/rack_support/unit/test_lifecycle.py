@@ -17,7 +17,7 @@ from blackstart.rack.home import CLONE
 from blackstart.rack.phases import Phases
 from blackstart.rack.record import Process, Record
 from blackstart.rack.topology import TOPOLOGIES
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 Up = Callable[..., str]
 

@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from blackstart.rack.phases import Phases
-from tests.unit.twin.parts import wait_until
+from tests.support.copies.twin_host import wait_until
 
 
 def test_progress_log_shows_the_duration_of_long_phases_only(

@@ -10,7 +10,7 @@ from cryptography import x509
 from cryptography.x509.verification import PolicyBuilder, Store
 
 from blackstart.rack import pki
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 
 @pytest.fixture(scope="module")

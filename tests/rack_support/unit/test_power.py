@@ -14,7 +14,7 @@ from blackstart.rack.home import Home
 from blackstart.rack.image import Image
 from blackstart.rack.power import MachinePower
 from blackstart.rack.qemu_command import Boot
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 
 class MadeUpQemu:

@@ -13,7 +13,7 @@ from blackstart.rack import client, enter, readiness, record
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import Home
 from tests.rack_support.unit.programs import program
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 NAMES = ["one", "two", "inner"]
 WORDS = "printf '%s %s %s\\n%s\\n'"

@@ -15,7 +15,7 @@ from blackstart.rack.home import Home
 from blackstart.rack.readiness import diagnose_silent_hosts
 from blackstart.rack.record import Record
 from tests.rack_support.unit.programs import program
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ from blackstart.rack.standins.maas.first_state import first_state
 from blackstart.rack.standins.pve import shipping
 from blackstart.rack.topology import PVE, Guest
 from tests import programs
-from tests.rights import may_mount
+from tests.support.common.privileges import may_mount
 
 pytestmark = [may_mount, programs.needs("mkfs.ext4", "qemu-img", "zstd")]
 

@@ -12,10 +12,10 @@ from blackstart.rack import seed
 from blackstart.rack.seed.base import NIC
 from blackstart.rack.topology import PVE, Machine
 from tests import programs
-from tests.rights import may_mount
-from tests.shipped import RACK
-from tests.unit.checks.host_boots import ask, but
-from tests.unit.collect.boot_script import asked
+from tests.support.checks.host_boots import ask, but
+from tests.support.common.privileges import may_mount
+from tests.support.hosts.boot_script import asked
+from tests.support.sites.rack_inventory import RACK
 
 pytestmark = [may_mount, programs.needs("mkfs.ext4", "qemu-img")]
 

@@ -17,7 +17,7 @@ from blackstart.rack.doors import readiness_ports
 from blackstart.rack.record import Record
 from blackstart.rack.status import Status, add_applied_drift
 from blackstart.rack.topology import PVE
-from tests.shipped import RACK
+from tests.support.sites.rack_inventory import RACK
 
 ENTRY = Record("pve", "/clone", "/home", "ready")
 REPEATED = {PVE.machine("pve1").address: "maas\nk3s1\nmaas\n"}

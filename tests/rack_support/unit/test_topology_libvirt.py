@@ -15,7 +15,7 @@ from blackstart.rack.seed import base
 from blackstart.rack.seed import dns as zones
 from blackstart.rack.topology import LIBVIRT, Guest
 from tests import programs
-from tests.rights import need_namespaces
+from tests.support.common.privileges import need_namespaces
 from tests.support.paths import ROOT
 
 INVENTORY = load(ROOT / "inventory/rack-libvirt.yaml")

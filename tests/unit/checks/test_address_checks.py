@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import document
 from tests.support.paths import ROOT
-from tests.unit.invariants.site import document
-from tests.unit.model.guest_addresses import MAAS
-from tests.unit.support import inner
+from tests.support.sites.guest_addresses import MAAS
 
 CONFTEST = """
 import pytest
-from tests.unit.model.guest_addresses import *
-from tests.unit.invariants.site import lost, seen
+from tests.support.sites.guest_addresses import *
+from tests.support.invariants.drill_evidence import lost, seen
 
 @pytest.fixture(scope="session")
 def facts():
@@ -31,7 +31,7 @@ def check(pytester: pytest.Pytester, facts: str, name: str, **changes: Any) -> p
     checks = (ROOT / "checks" / "test_addresses.py").read_text()
     pytester.path.joinpath("test_addresses.py").write_text(checks)
     pytester.syspathinsert(ROOT)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-k", name)
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-k", name)
 
 
 def test_address_checks_pass_when_dhcp_dns_and_guests_agree_on_every_ip(

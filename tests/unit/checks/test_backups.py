@@ -10,8 +10,8 @@ from blackstart.model.inventory import Attestation, Inventory
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.proxmox_facts import Volume
 from blackstart.model.redundancy import declared_guest_clusters, service_by_critical_guest
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.proxmox_cases import (
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.proxmox_cases import (
     Given,
     assert_red,
     assert_unproven,
@@ -23,7 +23,8 @@ from tests.unit.checks.proxmox_cases import (
     site,
     stores,
 )
-from tests.unit.checks.proxmox_site import (
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.proxmox_site import (
     BACKUPS,
     COPY,
     DAY_S,
@@ -35,7 +36,6 @@ from tests.unit.checks.proxmox_site import (
     document,
     inventory,
 )
-from tests.unit.invariants.site import lost, seen
 
 FILES = ("test_backups", "test_power")
 OUT = "configuration_copy_is_off_the_cluster"

@@ -11,12 +11,20 @@ import pytest
 from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs
 from blackstart.model.proxmox_facts import StorageDefinition
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
-from tests.unit.graph import sites
-from tests.unit.graph.sites import by_name, inputs, lost, seen, unreadable, with_fstab, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import (
+    by_name,
+    inputs,
+    lost,
+    seen,
+    unreadable,
+    with_fstab,
+    with_guest,
+)
 from tests.unit.plugin.test_plugin import CONFTEST as SIMULATED
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 CONFTEST = """
 import pytest
@@ -32,13 +40,13 @@ def check(
     pytester: pytest.Pytester, given: BootInputs, subject: str = "boot_order"
 ) -> pytest.RunResult:
     """The checks of a subject, on a site of which the graph is built."""
-    document = sites.document(len(given.inventory.guests), 2)
+    document = graph_sites.document(len(given.inventory.guests), 2)
     pytester.makefile(".yaml", lab=json.dumps(document))
     text = boot_graph(given).model_dump_json(include={"site", "parts", "links", "unknown"})
     pytester.makeconftest(CONFTEST.format(text=text))
     source = Path(ROOT / "checks" / f"test_{subject}.py").read_text()
     pytester.path.joinpath(f"test_{subject}.py").write_text(source)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-rs", "-v")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs", "-v")
 
 
 def test_boot_order_checks_pass_on_a_healthy_site_and_skip_the_nas(
@@ -80,7 +88,9 @@ def test_boot_order_check_fails_when_a_guest_starts_before_its_dependency(
     given = with_guest(inputs(3), "docker1", scsi0="nfs:1/x.raw", startup="order=0")
     own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
     given = replace(given, names={**given.names, "pve1": own})
-    result = check(pytester, replace(given, stores=seen((store, *sites.STORES), "api GET storage")))
+    result = check(
+        pytester, replace(given, stores=seen((store, *graph_sites.STORES), "api GET storage"))
+    )
     assert result.ret == 1
     result.stdout.fnmatch_lines(
         [
@@ -130,7 +140,7 @@ def test_boot_order_check_is_unproven_for_a_host_whose_fstab_was_not_read(
     source = Path(ROOT / "checks" / "test_boot_order.py").read_text()
     pytester.path.joinpath("test_boot_order.py").write_text(source + LOOKING)
     pytester.syspathinsert(ROOT)
-    result = inner.run(pytester, "--inventory", "lab.yaml", "-v")
+    result = inline_pytest.run(pytester, "--inventory", "lab.yaml", "-v")
     assert result.ret == 3
     result.stdout.fnmatch_lines(
         [

@@ -10,11 +10,11 @@ import pytest
 
 from blackstart.model.facts import SiteFacts
 from blackstart.model.readiness import HypervisorAndBmcFacts
+from tests.support.checks.proxmox_cases import guest_facts, nothing_seen
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import seen
 from tests.support.paths import ROOT
-from tests.unit.checks import proxmox_site as well
-from tests.unit.checks.proxmox_cases import guest_facts, nothing_seen
-from tests.unit.invariants.site import seen
-from tests.unit.support import inner
+from tests.support.sites import proxmox_site as well
 
 FILES = (
     *("guest_boot", "guest_volumes", "storage", "memory_headroom"),
@@ -55,7 +55,7 @@ def check(
     for name in FILES:
         source = Path(ROOT / "checks" / f"test_{name}.py").read_text()
         pytester.path.joinpath(f"test_{name}.py").write_text(source)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-v", *words)
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-v", *words)
 
 
 def test_cluster_checks_pass_for_every_target_of_a_healthy_site(pytester: pytest.Pytester) -> None:

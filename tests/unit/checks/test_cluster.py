@@ -20,8 +20,8 @@ from blackstart.model.proxmox_facts import (
     ThinPool,
 )
 from blackstart.model.readiness import HostFiles
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.proxmox_cases import (
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.proxmox_cases import (
     Given,
     assert_red,
     assert_unproven,
@@ -36,7 +36,9 @@ from tests.unit.checks.proxmox_cases import (
     site,
     stores,
 )
-from tests.unit.checks.proxmox_site import (
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites import appliance
+from tests.support.sites.proxmox_site import (
     DAY_S,
     GIB,
     NOW,
@@ -47,8 +49,6 @@ from tests.unit.checks.proxmox_site import (
     readiness,
     state,
 )
-from tests.unit.invariants.site import lost, seen
-from tests.unit.model import appliance
 
 FILES = ("test_storage", "test_memory_headroom", "test_cluster")
 NAS = "192.0.2.20:/export"

@@ -11,8 +11,8 @@ from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
-from tests.unit.checks.host_boots import answers, ask, checks, fstab, rewritten, saying
-from tests.unit.checks.host_drifts import UNITS, Drift, container, crypttab, engine, unit
+from tests.support.checks.host_boots import answers, ask, checks, fstab, rewritten, saying
+from tests.support.checks.host_drifts import UNITS, Drift, container, crypttab, engine, unit
 
 CDROM = "/dev/sr0 /media/cdrom0 udf,iso9660 user,noauto 0 0"
 STICK = "/dev/sdc1 /mnt/stick auto noauto,user 0 0"

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.facts import Observed
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.unit.checks.test_k3s import CONFTEST
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 Offers = dict[str, Observed[tuple[str, ...]]]
 
@@ -34,7 +34,7 @@ def check(
     pytester.makeconftest(CONFTEST.format(text=text))
     source = Path(ROOT / "checks" / "test_dhcp.py").read_text()
     pytester.path.joinpath("test_dhcp.py").write_text(source)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
 def test_dhcp_checks_pass_for_declared_single_and_paired_servers(pytester: pytest.Pytester) -> None:

@@ -16,8 +16,8 @@ from click.testing import CliRunner
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.model.domain_needs import DomainRequirement
-from tests.looks.looking import Look
-from tests.unit.checks.host_boots import answers
+from tests.support.checks.host_boots import answers
+from tests.support.checks.look_files import Look
 from tests.unit.drivers.test_libvirt import ANSWERS, INFO, UUID, Host
 
 QEMU = "xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'"

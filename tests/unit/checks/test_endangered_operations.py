@@ -16,19 +16,26 @@ from blackstart.model.finding import Finding, decide
 from blackstart.model.proxmox_facts import ProxmoxFacts, StorageDefinition
 from blackstart.plugin import _skip_or_raise_without_guests
 from blackstart.plugin.checks import finding_of
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.check_cases import EVERY, before_its_store, by_name, region, served, waiting
-from tests.unit.checks.host_boots import fstab, well
-from tests.unit.checks.proxmox_cases import Given, config, ha, managing, stores
-from tests.unit.checks.proxmox_cases import site as cluster_site
-from tests.unit.checks.proxmox_site import STORES, cluster
+from tests.support.checks.check_cases import (
+    EVERY,
+    before_its_store,
+    by_name,
+    region,
+    served,
+    waiting,
+)
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.host_boots import fstab, well
+from tests.support.checks.proxmox_cases import Given, config, ha, managing, stores
+from tests.support.checks.proxmox_cases import site as cluster_site
+from tests.support.invariants.drill_evidence import document, seen, site
+from tests.support.sites import graph_sites
+from tests.support.sites import guest_addresses as addresses
+from tests.support.sites.guest_addresses import BOX_AT
+from tests.support.sites.proxmox_site import STORES, cluster
 from tests.unit.checks.test_cluster import device_at
 from tests.unit.checks.test_maas import DNS
 from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
-from tests.unit.graph import sites
-from tests.unit.invariants.site import document, seen, site
-from tests.unit.model import guest_addresses as addresses
-from tests.unit.model.guest_addresses import BOX_AT
 
 COLD = ("cold-start",)
 KINDS = {"cold-start", "reboot", "upgrade"}
@@ -163,7 +170,7 @@ def test_dependency_finding_blocks_cold_start_and_only_the_reboots_that_it_affec
 ) -> None:
     made = given()
     if "inputs" in made:
-        made["boot_graph"] = sites.graph(made["inputs"])
+        made["boot_graph"] = graph_sites.graph(made["inputs"])
         hosts = {f"reboot:{made.get('machine', 'pve1')}"}
         assert {*(harmed(check, made) or ())} == {*COLD, *hosts}
     else:

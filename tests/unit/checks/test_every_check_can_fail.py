@@ -14,12 +14,12 @@ import pytest
 
 from blackstart.checking import expect
 from blackstart.model.observed import Observed
-from tests.unit.checks.calling import CHECKS
-from tests.unit.checks.check_cases import EVERY, heard, red, verdict, well
-from tests.unit.checks.losing import blinded, lessened
-from tests.unit.checks.proxmox_cases import Given, site
-from tests.unit.checks.proxmox_site import inventory
-from tests.unit.invariants.site import seen
+from tests.support.checks.check_cases import EVERY, heard, red, verdict, well
+from tests.support.checks.check_runner import CHECKS
+from tests.support.checks.missing_facts import blinded, lessened
+from tests.support.checks.proxmox_cases import Given, site
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.proxmox_site import inventory
 
 OUT = "configuration_copy_is_off_the_cluster"
 INVENTORY_ALONE: Mapping[str, Given] = {OUT: site(inventory=inventory(backups={}))}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.looks.looking import Look
+from tests.support.checks.look_files import Look
 
 DEBIAN = {"unit_files -pve": ""}
 FEDORA = {**DEBIAN, "kernels": "running 6.11.4-301.fc41.x86_64"}

@@ -8,9 +8,9 @@ import pytest
 
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
-from tests.unit.checks.calling import call
-from tests.unit.checks.host_boots import answers, ask, checks, saying
-from tests.unit.invariants.site import site
+from tests.support.checks.check_runner import call
+from tests.support.checks.host_boots import answers, ask, checks, saying
+from tests.support.invariants.drill_evidence import site
 
 
 def fix(check: str, facts: HostBootFacts) -> str:

@@ -9,9 +9,9 @@ import pytest
 from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import unknown_record
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.host_boots import rewritten, well
-from tests.unit.checks.proxmox_cases import config, nothing_seen, site
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.host_boots import rewritten, well
+from tests.support.checks.proxmox_cases import config, nothing_seen, site
 
 CHECK = checks_in("test_guest_network")["guest_has_its_bridges"]
 TAGGED = "virtio=BC:24:11:00:00:01,bridge=vmbr0,tag=3"

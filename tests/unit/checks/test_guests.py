@@ -10,8 +10,8 @@ from blackstart.model.circumstances import Managed
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import GuestPlan, Mapping, PendingChange, ProxmoxFacts
 from blackstart.model.readiness import HostFiles
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.proxmox_cases import (
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.proxmox_cases import (
     Given,
     assert_red,
     assert_unproven,
@@ -26,7 +26,8 @@ from tests.unit.checks.proxmox_cases import (
     stores,
     without,
 )
-from tests.unit.checks.proxmox_site import (
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.proxmox_site import (
     CONFIG,
     GIB,
     IN_LOCAL,
@@ -36,7 +37,6 @@ from tests.unit.checks.proxmox_site import (
     row,
     state,
 )
-from tests.unit.invariants.site import lost, seen
 
 FILES = ("test_guest_boot", "test_guest_volumes")
 WAITING = GuestPlan(

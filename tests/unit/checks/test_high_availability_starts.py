@@ -15,9 +15,9 @@ from blackstart.model.facts import SiteFacts
 from blackstart.model.observed import Observed
 from blackstart.simulation.drivers import SimulatedCluster
 from blackstart.simulation.world import Lies, World
-from tests.simulation.families import shared_site
-from tests.simulation.site import site_of
-from tests.unit.invariants.site import lost, seen
+from tests.support.drills.fault_families import shared_site
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.simulated import site_of
 
 K1 = 104
 

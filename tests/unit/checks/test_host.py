@@ -8,13 +8,22 @@ from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import EmergencyShell, HostBootFacts, Kernels
 from blackstart.model.host_storage import FreeSpace
 from blackstart.model.observed import Observed, unknown_record
-from tests.unit.checks.calling import call
-from tests.unit.checks.host_boots import answers, ask, but, checks, fstab, rewritten, saying, well
-from tests.unit.checks.host_drifts import NFS, Drift, crypttab, engine, unit
-from tests.unit.checks.host_drifts import RED as HOST_RED
-from tests.unit.checks.start_drifts import START_RED
-from tests.unit.checks.storage_drifts import STORAGE_RED, sdn, zfs
-from tests.unit.invariants.site import document, site
+from tests.support.checks.check_runner import call
+from tests.support.checks.host_boots import (
+    answers,
+    ask,
+    but,
+    checks,
+    fstab,
+    rewritten,
+    saying,
+    well,
+)
+from tests.support.checks.host_drifts import NFS, Drift, crypttab, engine, unit
+from tests.support.checks.host_drifts import RED as HOST_RED
+from tests.support.checks.start_drifts import START_RED
+from tests.support.checks.storage_drifts import STORAGE_RED, sdn, zfs
+from tests.support.invariants.drill_evidence import document, site
 
 RED = [*HOST_RED, *STORAGE_RED, *START_RED]
 

@@ -9,12 +9,12 @@ import pytest
 
 from blackstart.model.subjects import hosts_with_ssh_login
 from blackstart.plugin.checks import FINDINGS
-from tests.simulation.inventories import small_site
+from tests.support.checks.host_boots import SUBJECTS, checks, well
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import document
 from tests.support.paths import ROOT
-from tests.unit.checks.host_boots import SUBJECTS, checks, well
-from tests.unit.invariants.site import document
+from tests.support.sites.inventories import small_site
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 CONFTEST = """
 import pytest
@@ -52,7 +52,7 @@ def test_every_host_check_produces_one_finding_per_host(pytester: pytest.Pyteste
         shutil.copy(ROOT / "checks" / f"{subject}.py", pytester.path)
     pytester.syspathinsert(ROOT)
     words = ("--inventory", "lab.yaml", "--findings", "found.json", "-q")
-    result = inner.run(pytester, *words)
+    result = inline_pytest.run(pytester, *words)
     assert result.ret == 3  # the others of the site were not looked at
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     by_target: dict[str, set[str]] = {}
@@ -89,7 +89,7 @@ def test_host_parameter_comes_from_the_inventory_even_when_testinfra_loads_last(
         "import pytest\n@pytest.mark.check\ndef test_own(host):\n    '''Own.'''\n    assert host\n"
     )
     words = ("--inventory", "lab.yaml", "--findings", "found.json", "-v")
-    result = inner.run_forked(pytester, *words)
+    result = inline_pytest.run_forked(pytester, *words)
     result.stdout.fnmatch_lines([f"*test_own[[]{hosts[0]}[]]*"])
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     assert [item.target for item in found] == hosts

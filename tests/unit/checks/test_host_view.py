@@ -12,7 +12,7 @@ from blackstart.checking import HostBootView
 from blackstart.errors import Found, Unproven
 from blackstart.model.observed import Observed
 from blackstart.plugin.checks import finding_of
-from tests.unit.checks.host_boots import saying, well
+from tests.support.checks.host_boots import saying, well
 
 
 def test_reading_an_unavailable_host_value_in_a_check_raises_unproven() -> None:

@@ -28,11 +28,11 @@ from blackstart.model.guest_ids import guest_id_and_tool
 from blackstart.model.incus_guests import CLUSTERED
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State
-from tests.looks.looking import Look
-from tests.machine.incus_answers import NODE, SECRET, declared, mac, recorded, site
-from tests.unit.checks.host_boots import answers
+from tests.support.checks.host_boots import answers
+from tests.support.checks.look_files import Look
+from tests.support.sites.doctor_site import NoPower, contacts
+from tests.support.vendors.incus_recordings import NODE, SECRET, declared, mac, recorded, site
 from tests.unit.discover.test_domains import found
-from tests.unit.doctor.doctoring import NoPower, contacts
 from tests.unit.drivers.test_libvirt import Host
 
 VERSION = "6.0.4"

@@ -25,15 +25,15 @@ from blackstart.probes.dns import DnsProbe
 from blackstart.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.probes.plan import probes_for
 from blackstart.probes.tcp import TcpProbe
-from tests.unit.checks.calling import checks_in
+from tests.support.checks.check_runner import checks_in
+from tests.support.invariants.drill_evidence import document, good, put, seen
+from tests.support.servers.loopback import DnsServer
+from tests.support.sites import graph_sites
+from tests.support.sites.guest_addresses import BOX, agreeing, config
+from tests.support.sites.guest_addresses import inventory as site
 from tests.unit.collect.local import ScriptedRunner
 from tests.unit.collect.test_name_round import Clock, Server
 from tests.unit.discover.test_addresses import CARD, MAC, guest
-from tests.unit.graph import sites
-from tests.unit.invariants.site import document, good, put, seen
-from tests.unit.model.guest_addresses import BOX, agreeing, config
-from tests.unit.model.guest_addresses import inventory as site
-from tests.unit.probes.servers import DnsServer
 
 HOME = """\
 site: home
@@ -225,7 +225,7 @@ def test_ipv6_addresses_and_routes_of_the_local_machine_are_read_from_proc(tmp_p
 
 def test_check_that_an_ip_survives_a_dhcp_restart_is_unproven_for_an_ipv6_guest() -> None:
     check = checks_in("test_addresses")["address_outlives_a_dhcp_restart"]
-    given = sites.inputs(3).inventory
+    given = graph_sites.inputs(3).inventory
     name, guest_there = next(iter(given.guests.items()))
     moved = guest_there.model_copy(update={"address": IPv6Address(V6)})
     given = given.model_copy(update={"guests": {**given.guests, name: moved}})

@@ -11,9 +11,9 @@ import pytest
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 CONFTEST = """
 import pytest
@@ -74,7 +74,7 @@ def check(
     pytester.makeconftest(CONFTEST.format(text=json.dumps(facts)))
     source = Path(ROOT / "checks" / "test_k3s.py").read_text()
     pytester.path.joinpath("test_k3s.py").write_text(source)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
 def test_k3s_checks_pass_for_servers_declared_by_name_or_address(pytester: pytest.Pytester) -> None:

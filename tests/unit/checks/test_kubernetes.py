@@ -7,9 +7,9 @@ from blackstart.hoststate.behaviour.model import Behaviour, OpenFile, Program, S
 from blackstart.hoststate.kubernetes.model import Edit
 from blackstart.hoststate.kubernetes.views import describe_single_replicas, describe_unread_pods
 from blackstart.hoststate.model import DatabaseServer, HostState
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.host_boots import but, well
 from tests.unit.checks import test_k3s
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.host_boots import but, well
 from tests.unit.hoststate.kubernetes.cluster import Cluster
 from tests.unit.hoststate.states import state
 

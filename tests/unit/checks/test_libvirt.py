@@ -33,9 +33,9 @@ from blackstart.model.readiness import (
     LibvirtFacts,
     LibvirtResource,
 )
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.host_boots import well as well_host
-from tests.unit.checks.proxmox_cases import (
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.host_boots import well as well_host
+from tests.support.checks.proxmox_cases import (
     Given,
     assert_red,
     assert_table_is_whole,
@@ -43,10 +43,10 @@ from tests.unit.checks.proxmox_cases import (
     mounted,
     site,
 )
-from tests.unit.checks.proxmox_site import readiness
+from tests.support.invariants.drill_evidence import MACS, seen
+from tests.support.sites.proxmox_site import readiness
 from tests.unit.collect.local import LocalRunner
 from tests.unit.drivers.test_libvirt import ANSWERS, UUID, Host
-from tests.unit.invariants.site import MACS, seen
 
 FILES = ("test_libvirt",)
 OTHER = "8f2c1111-2222-4333-8444-555566667779"

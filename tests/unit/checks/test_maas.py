@@ -11,13 +11,13 @@ import pytest
 from blackstart.drivers.maas.answers import parse_rack_controllers
 from blackstart.model.facts import unknown_record
 from blackstart.model.maas_facts import MaasFacts, RackController, RackService
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import seen
 from tests.support.paths import ROOT
+from tests.support.sites.maas_site import IMAGE, LAN, WELL, rack
+from tests.support.vendors.dhcpd_files import RECORDED
 from tests.unit.checks.test_k3s import CONFTEST
-from tests.unit.drivers.dhcpd_files import RECORDED
-from tests.unit.invariants.site import seen
-from tests.unit.model.maas_site import IMAGE, LAN, WELL, rack
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 QUIET = WELL.model_copy(update={"auto_imports_images": seen(False, "maas config")})
 DNS = {"dns_rack": RackService(status="dead", info="named is not running")}
@@ -36,7 +36,7 @@ def check(
     pytester.makeconftest(CONFTEST.format(text=json.dumps(facts)))
     source = Path(ROOT / "checks" / "test_maas.py").read_text()
     pytester.path.joinpath("test_maas.py").write_text(source)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
 def test_maas_checks_pass_on_a_healthy_maas(pytester: pytest.Pytester) -> None:

@@ -9,8 +9,8 @@ import pytest
 from blackstart.errors import Found, Unproven
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.inventory import Inventory
-from tests.unit.checks.calling import checks_in
-from tests.unit.invariants.site import facts, lost, seen, site
+from tests.support.checks.check_runner import checks_in
+from tests.support.invariants.drill_evidence import facts, lost, seen, site
 
 CHECK = checks_in("test_names")["name_server_gives_every_declared_name"]
 WEB, ADS = "web.lab.test", "ads.example.net"

@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
-from tests.unit.checks.host_boots import ask, checks, fstab, saying
-from tests.unit.invariants.site import document, site
+from tests.support.checks.host_boots import ask, checks, fstab, saying
+from tests.support.invariants.drill_evidence import document, site
 
 CHECKS = (
     "network_mount_is_not_required",

@@ -18,8 +18,8 @@ from blackstart.checks.test_fstab import _option_fix
 from blackstart.model.host_by_hand import ManualProcess
 from blackstart.model.host_services import ChangedService
 from blackstart.verification.fixes import with_sudo
-from tests.unit.checks.host_boots import well
-from tests.unit.invariants.site import seen
+from tests.support.checks.host_boots import well
+from tests.support.invariants.drill_evidence import seen
 
 EDIT = "${EDITOR:-vi}"
 

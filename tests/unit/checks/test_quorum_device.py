@@ -10,12 +10,12 @@ from blackstart.collect.host.names import read_hosts
 from blackstart.model.facts import SiteFacts, unknown_record
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.proxmox_facts import ProxmoxFacts
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.host_boots import well
-from tests.unit.checks.proxmox_cases import Given, assert_red, assert_unproven, site
-from tests.unit.checks.proxmox_site import document, facts, inventory, plan, row
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.host_boots import well
+from tests.support.checks.proxmox_cases import Given, assert_red, assert_unproven, site
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.proxmox_site import document, facts, inventory, plan, row
 from tests.unit.checks.test_cluster import device_at
-from tests.unit.invariants.site import seen
 
 FILES = ("test_cluster",)
 CHECK = "quorum_device_is_no_guest"

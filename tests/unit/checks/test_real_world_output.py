@@ -14,8 +14,8 @@ from blackstart.drivers.proxmox import answers
 from blackstart.drivers.ssh.known_hosts import read as read_known_hosts
 from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
-from tests.unit.invariants.site import seen
-from tests.unit.model.guest_addresses import (
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.guest_addresses import (
     BOX,
     BOX_AT,
     FAR_AT,

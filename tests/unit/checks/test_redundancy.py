@@ -13,9 +13,9 @@ from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.model.redundancy import declared_guest_clusters
-from tests.unit.checks.calling import checks_in
-from tests.unit.graph import sites
-from tests.unit.graph.sites import inputs, lost, seen, with_fstab, with_guest
+from tests.support.checks.check_runner import checks_in
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import inputs, lost, seen, with_fstab, with_guest
 
 CHECK = checks_in("test_redundancy")["group_survives_any_one_loss"]
 K3S_FAILS = "Found: group k3s has a single point of failure: it needs"
@@ -24,14 +24,14 @@ K3S_FAILS = "Found: group k3s has a single point of failure: it needs"
 def said(given: BootInputs, group: str = "dns", **changes: Any) -> str:
     """What the check has against a group."""
     with pytest.raises((Found, Unproven)) as error:
-        CHECK(group, sites.graph(given), changes.get("inventory", given.inventory))
+        CHECK(group, graph_sites.graph(given), changes.get("inventory", given.inventory))
     return f"{type(error.value).__name__}: {error.value}"
 
 
 def test_redundancy_check_passes_when_two_dns_guests_share_no_dependency() -> None:
     given = inputs(3)
     for group in ("dns", "never-down/household-dns"):
-        CHECK(group, sites.graph(given), given.inventory)
+        CHECK(group, graph_sites.graph(given), given.inventory)
 
 
 def test_dns_redundancy_is_not_checked_when_one_dns_server_is_outside_the_site() -> None:
@@ -60,7 +60,7 @@ def test_redundancy_check_blames_the_shared_nas_and_not_its_mounts() -> None:
 
 def test_redundancy_check_fails_for_a_shared_undeclared_storage_server() -> None:
     store = StorageDefinition(name="both", kind="nfs", shared=True, servers=("10.0.0.99",))
-    stores = seen((*sites.STORES, store), "api GET storage")
+    stores = seen((*graph_sites.STORES, store), "api GET storage")
     given = with_guest(replace(inputs(3), stores=stores), "maas", scsi0="both:1/x.raw")
     told = said(with_guest(given, "dns2", scsi0="both:2/x.raw"))
     assert "without outside/10.0.0.99 it loses guest/dns2, guest/maas" in told
@@ -126,8 +126,8 @@ def with_etcd_on(*members: str, readable: bool = True) -> BootInputs:
 
 def test_k3s_with_an_external_database_counts_as_available_with_only_one_server() -> None:
     given = with_etcd_on()
-    CHECK("k3s", sites.graph(given), given.inventory)
-    pairs = analyse_boot_graph(sites.graph(given), given.inventory).pairs
+    CHECK("k3s", graph_sites.graph(given), given.inventory)
+    pairs = analyse_boot_graph(graph_sites.graph(given), given.inventory).pairs
     assert [it.needed for it in pairs if it.name == "k3s"] == [1]
 
 

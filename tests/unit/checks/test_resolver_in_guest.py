@@ -5,8 +5,8 @@ import pytest
 from blackstart.checking import Found
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import Observed
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.model.appliance import ADDRESS, NEIGHBOUR, two_nodes, with_pihole
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.sites.appliance import ADDRESS, NEIGHBOUR, two_nodes, with_pihole
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.checks.host_boots import answers, ask, fstab, rewritten, saying
-from tests.unit.checks.start_drifts import (
+from tests.support.checks.host_boots import answers, ask, fstab, rewritten, saying
+from tests.support.checks.start_drifts import (
     MEDIA,
     STICK,
     UNITS,
@@ -19,7 +19,7 @@ from tests.unit.checks.start_drifts import (
     sysctl,
     without_waiter,
 )
-from tests.unit.invariants.site import document, site
+from tests.support.invariants.drill_evidence import document, site
 
 ON_MEDIA = container("web", "/mnt/media/films")
 REQUIRED = f"{UNITS}\n\n{mount_unit('/mnt/media', RequiredBy='docker.service')}"

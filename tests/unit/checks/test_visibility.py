@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.facts import HostFacts, Observed, unknown_record
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.unit.checks.test_k3s import CONFTEST
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 FIRST, SECOND = "c1f9a1c0-0000-4000-8000-000000000001", "c1f9a1c0-0000-4000-8000-000000000002"
 CLOSED = "a2: `ssh: none` in the inventory"
@@ -30,7 +30,7 @@ def check(pytester: pytest.Pytester, **hosts: HostFacts) -> pytest.RunResult:
     pytester.makeconftest(CONFTEST.format(text=json.dumps({"taken_at": 0.0, "hosts": told})))
     source = Path(ROOT / "checks" / "test_visibility.py").read_text()
     pytester.path.joinpath("test_visibility.py").write_text(source)
-    return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs")
 
 
 def test_host_identity_check_passes_for_two_distinct_reachable_machines(

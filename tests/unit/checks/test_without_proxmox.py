@@ -10,13 +10,13 @@ import pytest
 from blackstart.drivers.absent import NoGuestControl
 from blackstart.model.finding import FINDINGS
 from blackstart.model.inventory import Inventory
+from tests.support.checks.check_runner import CHECKS
+from tests.support.checks.host_boots import well
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import document, facts, seen
 from tests.support.paths import ROOT
 from tests.unit.checks import test_libvirt as libvirt
-from tests.unit.checks.calling import CHECKS
-from tests.unit.checks.host_boots import well
 from tests.unit.checks.test_host_run import CONFTEST
-from tests.unit.invariants.site import document, facts, seen
-from tests.unit.support import inner
 
 POWER = {"power_returns": {"until": "2999-01-01", "seen": "its firmware"}}
 
@@ -48,7 +48,7 @@ def test_site_without_proxmox_has_no_unproven_checks(
     for file in CHECKS.glob("test_*.py"):
         shutil.copy(file, pytester.path)
     pytester.syspathinsert(ROOT)
-    inner.run(pytester, "--inventory", "lab.yaml", "--findings", "found.json", "-q")
+    inline_pytest.run(pytester, "--inventory", "lab.yaml", "--findings", "found.json", "-q")
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     unseen = {item.check: item.problem for item in found if item.verdict != "pass"}
     assert unseen == {}
@@ -89,7 +89,7 @@ def test_libvirt_site_has_no_unproven_checks(pytester: pytest.Pytester) -> None:
     for file in CHECKS.glob("test_*.py"):
         shutil.copy(file, pytester.path)
     pytester.syspathinsert(ROOT)
-    inner.run(pytester, "--inventory", "lab.yaml", "--findings", "found.json", "-q")
+    inline_pytest.run(pytester, "--inventory", "lab.yaml", "--findings", "found.json", "-q")
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     assert {item.check: item.problem for item in found if item.verdict != "pass"} == {}
     reasons = {item.check: item.not_applicable for item in found}

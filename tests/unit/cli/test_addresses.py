@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.model.facts import SiteFacts
-from tests.unit.invariants.site import document, lost, seen
-from tests.unit.model.guest_addresses import (
+from tests.support.invariants.drill_evidence import document, lost, seen
+from tests.support.sites.guest_addresses import (
     BOX,
     BOX_AT,
     LOG,

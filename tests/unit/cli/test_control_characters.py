@@ -14,9 +14,9 @@ from blackstart.model.printable import printable
 from blackstart.plugin import PYTEST_SEQUENCES
 from blackstart.ui.console import Console
 from blackstart.ui.streams import FilteredStream
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.unit.cli.test_verify import Home
-from tests.unit.support import inner
 
 HOSTILE = "\x1b[35m\x1b]0;title\x07\x9b2J\r\x08\u202e"
 RAW = re.compile("\x1b\\[35m|\x1b]0|[\x07\x08\r\x9b\u202e]")
@@ -92,7 +92,9 @@ def test_pytest_output_escapes_control_characters_from_checks(
 ) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(home.path)
-        result = inner.run_forked(pytester, "checks", "--inventory=lab.yaml", f"--color={color}")
+        result = inline_pytest.run_forked(
+            pytester, "checks", "--inventory=lab.yaml", f"--color={color}"
+        )
     output = result.stdout.str()
     assert "2 failed" in output
     assert "\\x1b]0;title" in output

@@ -9,7 +9,7 @@ import pytest
 from blackstart.model.act import Act, parse_act
 from blackstart.model.finding import Breaks, Finding, Severity, decide, expired_acceptance_findings
 from blackstart.model.verdict import Verdict
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 
 TODAY = date(2026, 6, 15)
 

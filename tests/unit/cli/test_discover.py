@@ -15,7 +15,9 @@ from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from tests.unit.cli.first_contact import (
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.vendors.pve_recorded_cluster import (
     BASE,
     GRANT,
     SECRET,
@@ -28,9 +30,7 @@ from tests.unit.cli.first_contact import (
     listed,
     typed,
 )
-from tests.unit.drivers.captures import data, needs_captures, replay
-from tests.unit.drivers.sshd import free_port
-from tests.unit.drivers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.vendors.pve_responses import data, needs_captures, replay
 
 pytestmark = needs_captures
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests import preloaded
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs/simulated.md").read_text()

@@ -16,8 +16,8 @@ from blackstart.model.inventory import Acceptance
 from blackstart.model.verdict import Verdict
 from blackstart.reports.verify import Report, show, sort_findings
 from blackstart.ui.terminal import LABEL_WIDTH
+from tests.support.reports.forecasts import expectation
 from tests.unit.cli.test_decision import INVENTORY, TODAY, finding
-from tests.unit.forecast.forecasts import expectation
 
 ROWS, COLUMNS = 24, 80
 LONG = "a-guest-with-a-name-of-sixty-three-letters-as-host-names-may-be"

@@ -21,8 +21,8 @@ from blackstart.model.observed import Observed, unknown_record
 from blackstart.model.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.runtime.shipped import resolve_test_argument
-from tests.unit.graph import sites
-from tests.unit.graph.sites import by_name, inputs, lost, seen, with_fstab, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import by_name, inputs, lost, seen, with_fstab, with_guest
 
 
 class Connected:
@@ -74,7 +74,7 @@ def typed(
     here: Path, monkeypatch: pytest.MonkeyPatch, given: BootInputs, *words: str
 ) -> tuple[int, str]:
     """Run it on this site."""
-    (here / "lab.yaml").write_text(json.dumps(sites.document(len(given.inventory.guests), 2)))
+    (here / "lab.yaml").write_text(json.dumps(graph_sites.document(len(given.inventory.guests), 2)))
     monkeypatch.chdir(here)
     monkeypatch.setattr("blackstart.cli.graph.connect", lambda *_, **__: Connected(given))
     result = CliRunner().invoke(blackstart, ["graph", "--inventory", "lab.yaml", *words])

@@ -16,8 +16,8 @@ from blackstart.rack import host, record
 from blackstart.rack.record import Record
 from blackstart.replay.records import replay_digest
 from tests.support.paths import ROOT
+from tests.support.rack import incident_drifts
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.replay import drifts
 
 RACK = str(ROOT / "inventory/rack.yaml")
 
@@ -115,11 +115,11 @@ def test_stored_incident_replay_is_scored_unless_other_code_produced_it(
 ) -> None:
     replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
-    record = drifts.record(
+    record = incident_drifts.record(
         incident=case.incident, drift=case.name, done=replay_digest(replays.records.code, case)
     )
     replays.records.keep(record)
-    replays.records.save_baseline(drifts.WELL)
+    replays.records.save_baseline(incident_drifts.WELL)
     (outcome,), missing = replays.load_outcomes((case,))
     assert (outcome.verdict, missing) == (Verdict.PASS, ())
     done = run("score", "--inventory", RACK, "--results", str(tmp_path))
@@ -142,13 +142,13 @@ def test_incidents_score_command_lists_replays_with_unexpected_or_unproven_resul
     replays = Replays.from_inventory_file(RACK, tmp_path)
     (case,) = (item for item in replays.cases if item.name == "efi-file-gone")
     done = replay_digest(replays.records.code, case)
-    lost = drifts.record(
+    lost = incident_drifts.record(
         **{"incident": case.incident, "drift": case.name, "done": done},
-        before=drifts.verified(decision="go"),
+        before=incident_drifts.verified(decision="go"),
         trouble=("rack ssh pve1 exited 1",),
     )
     replays.records.keep(lost)
-    replays.records.save_baseline(drifts.WELL)
+    replays.records.save_baseline(incident_drifts.WELL)
     output = run("score", "--inventory", RACK, "--results", str(tmp_path)).output
     assert "OTHERWISE" in output
     assert (

@@ -15,9 +15,9 @@ from blackstart.cli import init as cli_init
 from blackstart.cli.init import init
 from blackstart.rack import enter
 from tests import preloaded
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
-from tests.unit.support import inner
 
 
 def write(folder: Path) -> int:
@@ -36,7 +36,7 @@ def test_folder_created_by_init_prints_its_drill_plan_without_a_running_test_lab
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,
         text=True,
-        timeout=inner.BOUND_S,
+        timeout=inline_pytest.BOUND_S,
         check=False,
     )
     assert done.returncode == 3, done.stdout + done.stderr  # no guard was asked
@@ -62,7 +62,7 @@ def test_example_check_written_by_init_passes_on_a_healthy_site(pytester: pytest
     pytester.makeconftest(CONFTEST.format(lies=""))
     pytester.path.joinpath("lab.yaml").write_text(inventory_text())
     pytester.syspathinsert(ROOT)
-    done = inner.run(pytester, "checks", "--inventory", "lab.yaml", "--shipped=none")
+    done = inline_pytest.run(pytester, "checks", "--inventory", "lab.yaml", "--shipped=none")
     done.assert_outcomes(passed=2)
 
 

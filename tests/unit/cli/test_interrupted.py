@@ -23,9 +23,9 @@ from blackstart.faults.base import FaultPlan
 from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.safety.journal import Journal
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness, Watcher
-from tests.simulation.families import fault_of, shared_site
-from tests.simulation.killing import scratch
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness, Watcher
+from tests.support.drills.kill_points import scratch
 
 
 @pytest.fixture

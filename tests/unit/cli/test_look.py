@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.drivers.sections import SectionOutput
-from tests.looks.looking import Look, _host
-from tests.unit.checks.host_boots import answers, ask, checks
+from tests.support.checks.host_boots import answers, ask, checks
+from tests.support.checks.look_files import Look, _host
 
 HEAD = "what: a host\ncheck: {check}\nright: pass\n"
 OWNERS = {

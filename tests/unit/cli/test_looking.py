@@ -26,11 +26,11 @@ from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.simulation.world import Lies, World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.unit.drivers import sshd as server
-from tests.unit.drivers.captures import data
-from tests.unit.drivers.tls_server import Authority, Reply, serving
+from tests.support.servers import sshd as server
+from tests.support.servers.tls_server import Authority, Reply, serving
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
+from tests.support.vendors.pve_responses import data
 
 WHOLE_S, GREET_S, KEPT_S = 12.0, 3.0, 2.0
 

@@ -14,15 +14,15 @@ import pytest
 
 from blackstart.runtime import location
 from tests import preloaded
-from tests.sites import loading
-from tests.unit.cli.first_contact import Typed, typed
+from tests.support.sites import site_loader
+from tests.support.vendors.pve_recorded_cluster import Typed, typed
 from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, site
 
 MOST_COMMANDS = 10
 SIMULATED = """
 from contextlib import contextmanager
 from blackstart.connect import wiring
-from tests.simulation.site import site_of
+from tests.support.sites.simulated import site_of
 from blackstart.simulation.world import Lies, World
 
 @contextmanager
@@ -35,8 +35,8 @@ wiring.connect = connect
 
 def plain_host(name: str, address: str, look: str) -> dict[str, str]:
     """All that a host answers: to `discover`, to `doctor` and to `verify`."""
-    path = loading.HERE / look
-    told = loading.host(name, address, path).items()
+    path = site_loader.HERE / look
+    told = site_loader.host(name, address, path).items()
     said = {section: "\n".join(answer.lines) for section, answer in told if answer.error is None}
     login = {"user": "0", "journal": "a line", "kinds": "", "listeners": "00000000:0016"}
     return {**said, **login}
@@ -102,7 +102,7 @@ def test_printed_commands_lead_a_new_user_from_an_empty_folder_to_a_drill(
         assert done.stdout.startswith("GO        reboot of nuc1 on lab"), done
         plan = person.next(done)
     (folder / "simulated_site.py").write_text(SIMULATED)
-    monkeypatch.setenv("PYTHONPATH", f"{folder}:{loading.HERE.parents[1]}")
+    monkeypatch.setenv("PYTHONPATH", f"{folder}:{site_loader.HERE.parents[1]}")
     monkeypatch.setenv("PYTEST_ADDOPTS", "-p simulated_site -p no:cacheprovider")
     refused = person.type(plan)
     assert refused.code == 3

@@ -12,10 +12,10 @@ import pytest
 from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, deduplicate_findings
 from blackstart.model.verdict import Verdict
 from blackstart.runtime.shipped import PACKAGE, shipped_argument
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
-from tests.unit.drivers import sshd
+from tests.support.servers import sshd
 from tests.unit.plugin.test_plugin import CONFTEST, SCENARIO, inventory_text
-from tests.unit.support import inner
 
 CHECK = '''
 import pytest
@@ -38,7 +38,7 @@ def folder(pytester: pytest.Pytester) -> pytest.Pytester:
 
 def collected(folder: pytest.Pytester, *words: str) -> list[str]:
     """The tests that would run."""
-    result = inner.run(folder, "--inventory", "lab.yaml", "--collect-only", "-q", *words)
+    result = inline_pytest.run(folder, "--inventory", "lab.yaml", "--collect-only", "-q", *words)
     assert result.ret == 0, result.outlines
     return [line for line in result.outlines if "::" in line]
 
@@ -94,7 +94,7 @@ def test_user_copy_of_a_scenario_replaces_the_shipped_one(folder: pytest.Pyteste
     folder.mkdir("scenarios")
     shutil.copy(ROOT / "scenarios/test_node_reboot.py", folder.path / "scenarios")
     words = ("--inventory", "lab.yaml", "scenarios", "--shipped=all", "--collect-only", "-q")
-    said = inner.run(folder, *words)
+    said = inline_pytest.run(folder, *words)
     reboots = [line for line in said.outlines if "::test_node_reboot[" in line]
     assert [test.partition("::")[0] for test in reboots] == ["scenarios/test_node_reboot.py"] * 2
     said.stdout.fnmatch_lines(
@@ -184,7 +184,9 @@ def reached(pytester: pytest.Pytester) -> Iterator[pytest.Pytester]:
 
 
 def found_by(folder: pytest.Pytester, *words: str) -> dict[tuple[str, str], list[Finding]]:
-    inner.run(folder, "--inventory", "lab.yaml", "--findings", "found.json", "checks", *words)
+    inline_pytest.run(
+        folder, "--inventory", "lab.yaml", "--findings", "found.json", "checks", *words
+    )
     found: dict[tuple[str, str], list[Finding]] = {}
     for item in FINDINGS.validate_json(folder.path.joinpath("found.json").read_bytes()):
         found.setdefault(item.key, []).append(item)
@@ -221,9 +223,9 @@ def test_testinfra_checks_run_on_each_host_of_the_inventory(reached: pytest.Pyte
 
 def test_testinfra_hosts_option_overrides_the_inventory_hosts(reached: pytest.Pytester) -> None:
     words = ("--inventory", "lab.yaml", "checks", "--shipped=none", "-v", "-k", "passwd")
-    said = inner.run(reached, *words, "--hosts=local://")
+    said = inline_pytest.run(reached, *words, "--hosts=local://")
     said.stdout.fnmatch_lines(["*::test_passwd_is_there[[]local[]] PASSED*"])
-    said = inner.run(reached, *words)
+    said = inline_pytest.run(reached, *words)
     said.stdout.fnmatch_lines(["*::test_passwd_is_there[[]a1[]] PASSED*"])
 
 

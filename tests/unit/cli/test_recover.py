@@ -19,8 +19,8 @@ from blackstart.safety.lease import lease_directory
 from blackstart.safety.open_drills import register_open_drill
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 PLAN = {
     "fault": "reboot",

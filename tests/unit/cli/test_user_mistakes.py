@@ -11,9 +11,9 @@ from blackstart import kill_service, restart_service, step_clock, stop_service
 from blackstart.drill import Drill
 from blackstart.errors import ScenarioError
 from blackstart.model.parts import Path
-from tests.unit.docs import authoring
+from tests.support.common import inline_pytest
+from tests.support.docs import authoring
 from tests.unit.plugin.test_plugin import inventory_text
-from tests.unit.support import inner
 
 SCENARIO = """
 import pytest
@@ -31,7 +31,7 @@ def simulate(pytester, *words, unit="pihole-FTL"):
     document["guests"]["box"]["ssh"] = True
     pytester.makefile(".yaml", lab=json.dumps(document))
     pytester.makepyfile(test_stop=SCENARIO.format(unit=unit))
-    return inner.run(pytester, "--simulated", "--inventory=lab.yaml", *words)
+    return inline_pytest.run(pytester, "--simulated", "--inventory=lab.yaml", *words)
 
 
 @pytest.mark.parametrize("fault", [stop_service, restart_service, kill_service])

@@ -35,11 +35,11 @@ from blackstart.verification.checks import (
     own_checks,
 )
 from tests import preloaded
-from tests.simulation.drilling import Harness
-from tests.simulation.inventories import small_site
+from tests.support.common import inline_pytest
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
+from tests.support.sites.inventories import small_site
 from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
-from tests.unit.support import inner
 
 FEW = """
 from blackstart.plugin import own
@@ -63,7 +63,7 @@ class Home:
     def environment(self) -> dict[str, str]:
         """For the command, and for the run of pytest that it starts."""
         paths = os.pathsep.join((str(self.package), str(ROOT)))  # the simulated site is of tests/
-        usual = {"PYTEST_ADDOPTS": " ".join(inner.UNUSED)}
+        usual = {"PYTEST_ADDOPTS": " ".join(inline_pytest.UNUSED)}
         return usual | os.environ | {"PYTHONPATH": paths, "NO_COLOR": "1", "COLUMNS": "100"}
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
@@ -95,12 +95,14 @@ class Home:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=inner.BOUND_S,
+            timeout=inline_pytest.BOUND_S,
             check=False,
         )
 
     def verify(self, *words: str) -> subprocess.CompletedProcess[str]:
-        with patch.object(progress, "LINE_S", inner.BOUND_S):  # none, however slow this machine is
+        with patch.object(
+            progress, "LINE_S", inline_pytest.BOUND_S
+        ):  # none, however slow this machine is
             return self.run("verify", "--inventory", "lab.yaml", *words)
 
     def document(self, *words: str) -> dict[str, Any]:
@@ -610,7 +612,7 @@ def test_verify_saves_its_result_when_stdout_is_a_closed_pipe(home: Home) -> Non
     with os.fdopen(writing, "wb") as pipe:
         words = [preloaded.executable(), "-m", "blackstart", "verify", "--inventory", "lab.yaml"]
         place = {"cwd": home.path, "env": home.environment()}
-        subprocess.run(words, stdout=pipe, timeout=inner.BOUND_S, check=False, **place)
+        subprocess.run(words, stdout=pipe, timeout=inline_pytest.BOUND_S, check=False, **place)
     assert "box would stay off" in home.run("explain", "--inventory", "lab.yaml", "1").stdout
 
 

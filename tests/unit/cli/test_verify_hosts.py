@@ -16,7 +16,7 @@ from blackstart.errors import Unreachable
 from blackstart.model.cause import needs_root_cause
 from blackstart.model.circumstances import Here, Route
 from blackstart.model.observed import Observed
-from tests.unit.cli.first_contact import Typed, typed
+from tests.support.vendors.pve_recorded_cluster import Typed, typed
 from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, plain, site
 
 

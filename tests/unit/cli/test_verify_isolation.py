@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.ui import progress
+from tests.support.common import inline_pytest
 from tests.unit.cli.test_verify import Home
 from tests.unit.plugin.test_plugin import CONFTEST
-from tests.unit.support import inner
 
 STAYS_OFF = "guest_starts_with_its_node"
 """The shipped check that fails for the guest ``box`` on the site of these tests."""
@@ -125,7 +125,7 @@ def test_user_pytest_hook_cannot_turn_a_failing_built_in_check_into_a_pass(home,
 def test_verify_is_unproven_when_pytest_addopts_keeps_checks_from_running(
     home, monkeypatch, options
 ):
-    monkeypatch.setenv("PYTEST_ADDOPTS", " ".join((*inner.UNUSED, options)))
+    monkeypatch.setenv("PYTEST_ADDOPTS", " ".join((*inline_pytest.UNUSED, options)))
     assert home.verify().returncode == 3
 
 
@@ -140,7 +140,7 @@ def test_plain_pytest_is_unproven_when_a_hook_removes_shipped_checks(home, pytes
     with_hooks(home, SUPPRESSING["removes all"])
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(home.path)
-        result = inner.run_forked(pytester, "checks", "--inventory", "lab.yaml")
+        result = inline_pytest.run_forked(pytester, "checks", "--inventory", "lab.yaml")
     assert result.ret == 3
     assert "kept shipped checks from running" in result.stdout.str()
 

@@ -22,12 +22,18 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
+from tests.support.vendors.ceph_hosts import (
+    HOSTS,
+    NO_KEYRING,
+    REFUSAL,
+    TIMEOUT,
+    output,
+    with_groups,
+)
 from tests.unit.collect.local import LocalRunner, tool
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import boot, unit, units
 from tests.unit.safety import guarding
-
-from .ceph_hosts import HOSTS, NO_KEYRING, REFUSAL, TIMEOUT, output, with_groups
 
 FSID = "5b0c0000-0000-4000-8000-000000000001"
 INVENTORY = Inventory.model_validate(

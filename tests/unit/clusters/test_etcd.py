@@ -19,8 +19,8 @@ from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
 from tests.programs import needs
+from tests.support.servers.tls_server import Authority, serving
 from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.drivers.tls_server import Authority, serving
 from tests.unit.hoststate.states import state
 
 from .building import run_section

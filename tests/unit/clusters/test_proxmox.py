@@ -22,15 +22,15 @@ from blackstart.reports.verify import Report, lines
 from blackstart.simulation.snapshot import observed
 from blackstart.verification.clusters import end_of_maintenance, without_repeated_findings
 from blackstart.verification.outage import find_outages
-from tests.sites import loading
-from tests.unit.hoststate.behaviour.hosts import DAY, host, service
-from tests.unit.hoststate.guests.records import container, node
+from tests.support.sites import site_loader
+from tests.support.states.behaviour_states import DAY, host, service
+from tests.support.states.hypervisor_states import container, node
+from tests.support.verify.scripted_host import finding
 from tests.unit.hoststate.subjects.cases import unit, units
-from tests.unit.verification.home import finding
 
 RECORDED = Path(__file__).parent / "recorded" / "proxmox"
 CONFIG = (RECORDED / "corosync.conf").read_text()
-INVENTORY = load(loading.HERE / "ceph" / "inventory.yaml")
+INVENTORY = load(site_loader.HERE / "ceph" / "inventory.yaml")
 ALONE = """\
 hostname pve3
 uptime 40.00

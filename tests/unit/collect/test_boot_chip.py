@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from .boot_script import asked
+from tests.support.hosts.boot_script import asked
 
 TOKEN = '{"tokens":{"0":{"type":"%s","keyslots":["1"]%s}}}'
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.host_docker import Definition
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import tool
 
 # It reads what it is told to, and says which file that was.

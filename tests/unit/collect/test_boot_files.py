@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.checks.host_boots import ask, well
+from tests.support.checks.host_boots import ask, well
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import tool
 
 RELEASE = "6.1.0-28-amd64"

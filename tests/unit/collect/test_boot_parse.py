@@ -7,7 +7,7 @@ import pytest
 from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.host_boot import HostBootFacts
-from tests.unit.checks.host_boots import answers, saying, well
+from tests.support.checks.host_boots import answers, saying, well
 
 NAMES = [section.name for section in SECTIONS]
 # Any line may stand in these: they are lists of lines or paths.

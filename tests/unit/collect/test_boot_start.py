@@ -15,8 +15,8 @@ from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerFacts, Starter
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import LocalRunner, tool
 
 

@@ -9,8 +9,8 @@ import pytest
 from blackstart.collect.host.storage import read_declared_arrays
 from blackstart.model.host_storage import Array, EncryptedDataset, Exports, Pool
 from blackstart.model.raid_status import read_arrays
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import tool
 
 

@@ -11,8 +11,8 @@ from blackstart.collect.host.by_hand import parse_leftover_programs
 from blackstart.collect.host.network import read_ssh_addresses
 from blackstart.model.host_by_hand import IscsiSession, ManualProcess
 from blackstart.model.host_podman import PodmanContainer
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import tool
 
 TARGET = "iqn.2005-10.test.lab:data"

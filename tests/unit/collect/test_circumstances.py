@@ -11,7 +11,7 @@ import pytest
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut, Unreachable
-from tests.rights import needs_own_root
+from tests.support.common.privileges import needs_own_root
 
 from .local import LocalRunner, ScriptedRunner, tool
 

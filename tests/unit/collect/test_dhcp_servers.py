@@ -12,7 +12,7 @@ import pytest
 from blackstart.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from tests.looks.dhcp import served, served_by
+from tests.support.checks.look_dhcp import served, served_by
 
 from .local import LocalRunner, ScriptedRunner
 

@@ -11,8 +11,8 @@ from blackstart.checking.unsaved import save_firewall_rules_fixes
 from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.collect.host.firewall import FIREWALL, read_firewalls
 from blackstart.drivers.sections import SectionOutput, run
-from tests.rights import need_namespaces
-from tests.unit.checks.host_boots import answers, ask, saying
+from tests.support.checks.host_boots import answers, ask, saying
+from tests.support.common.privileges import need_namespaces
 
 from .local import LocalRunner, tool
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.host_boot import HostBootFacts
-from tests.unit.checks.check_cases import verdict
-from tests.unit.checks.host_boots import ask, but, checks, saying
-from tests.unit.checks.start_drifts import unlocked, with_ups
-from tests.unit.invariants.site import site
+from tests.support.checks.check_cases import verdict
+from tests.support.checks.host_boots import ask, but, checks, saying
+from tests.support.checks.start_drifts import unlocked, with_ups
+from tests.support.hosts.boot_script import asked
+from tests.support.invariants.drill_evidence import site
 
-from .boot_script import asked
 from .local import tool
 
 FACT_OF_SECTION = {

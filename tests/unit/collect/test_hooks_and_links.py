@@ -8,10 +8,10 @@ import pytest
 
 from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import SectionOutput
-from tests.looks.looking import shown
-from tests.unit.checks.host_boots import answers, ask
+from tests.support.checks.host_boots import answers, ask
+from tests.support.checks.look_files import shown
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import tool
 from .test_by_hand import write
 

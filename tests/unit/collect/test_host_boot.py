@@ -20,12 +20,12 @@ from blackstart.errors import TimedOut, Unreachable
 from blackstart.model.host_boot import EmergencyShell, HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
-from tests.rights import needs_own_root
-from tests.sites.loading import Runner as RecordedRunner
-from tests.unit.checks.host_boots import answers
-from tests.unit.invariants.site import document, site
+from tests.support.checks.host_boots import answers
+from tests.support.common.privileges import needs_own_root
+from tests.support.hosts.boot_script import asked
+from tests.support.invariants.drill_evidence import document, site
+from tests.support.sites.site_loader import Runner as RecordedRunner
 
-from .boot_script import asked
 from .local import LocalRunner, ScriptedRunner, tool
 
 SECRET = "$6$geheim"

@@ -33,9 +33,8 @@ from blackstart.errors import Rejected
 from blackstart.model.libvirt_guests import LXC, Connection
 from blackstart.model.open_writes import ServerQuery
 from blackstart.services import collect as services
-from tests.simulation.families import shared_site
-
-from .shell_text import Command, commands
+from tests.support.common.shell_parser import Command, commands
+from tests.support.drills.fault_families import shared_site
 
 HERE = Path(collect.__file__).parent
 OUTSIDE_COLLECT = (

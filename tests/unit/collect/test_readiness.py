@@ -13,7 +13,7 @@ from blackstart.collect.readiness import ReadinessCollector
 from blackstart.drivers.base import BackOn, CommandResult
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.model.proxmox_facts import unknown_proxmox_facts
-from tests.unit.checks import proxmox_site as well
+from tests.support.sites import proxmox_site as well
 
 from .local import LocalRunner, ScriptedRunner
 

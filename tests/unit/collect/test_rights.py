@@ -16,7 +16,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.model.cause import needs_root_cause, no_systemd_cause
 from blackstart.model.host_boot import HostBootFacts
-from tests.unit.checks.host_boots import answers
+from tests.support.checks.host_boots import answers
 
 from .local import LocalRunner
 

@@ -9,8 +9,8 @@ import pytest
 from blackstart.collect.host import ssh_login
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import ShellFile, run, shell_section
-from tests.rights import need_namespaces
-from tests.unit.drivers.sshd import SSHD
+from tests.support.common.privileges import need_namespaces
+from tests.support.servers.sshd import SSHD
 
 from .local import LocalRunner, tool
 

@@ -15,9 +15,9 @@ from blackstart.power.collect import NEEDED, reread_timed_out
 from blackstart.power.setup import build_power_setup
 from blackstart.power.unknowns import PossibleSetups
 from blackstart.upgrades import collect as due
-from tests.looks import due as healthy
-from tests.unit.checks.host_boots import answers, well
-from tests.unit.invariants.site import site
+from tests.support.checks import look_upgrades as healthy
+from tests.support.checks.host_boots import answers, well
+from tests.support.invariants.drill_evidence import site
 
 from .local import ScriptedRunner
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from .boot_script import asked
+from tests.support.hosts.boot_script import asked
 
 LOCKED, OPEN = "-----BEGIN ENCRYPTED PRIVATE KEY-----\n", "-----BEGIN PRIVATE KEY-----\n"
 APACHE = "SSLPassPhraseDialog exec:/usr/share/apache2/"

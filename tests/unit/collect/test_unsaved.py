@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.collect.host.wireguard import WIREGUARD
-from tests.unit.checks.host_boots import ask
+from tests.support.checks.host_boots import ask
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import LocalRunner, tool
 from .test_by_hand import write
 

@@ -10,9 +10,9 @@ import pytest
 from blackstart.collect.host.unwritten import parse_runtime_only_settings
 from blackstart.model.host_boot import Condition, PasswordPrompt, UserUnit
 from blackstart.model.host_by_hand import SETTINGS, UnsavedSetting
-from tests.unit.checks.host_boots import ask, saying
+from tests.support.checks.host_boots import ask, saying
+from tests.support.hosts.boot_script import asked
 
-from .boot_script import asked
 from .local import tool
 from .test_by_hand import write
 

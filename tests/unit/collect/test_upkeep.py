@@ -29,7 +29,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Section, SectionOutput, run, run_section
 from blackstart.errors import Unreachable
 from blackstart.model.circumstances import WorkKind
-from tests.sites.loading import Runner
+from tests.support.sites.site_loader import Runner
 
 from .local import LocalRunner, ScriptedRunner, tool
 

@@ -27,7 +27,7 @@ from blackstart.faults.base import manual_command
 from blackstart.model.inventory import Inventory
 from blackstart.probes.plan import probes_for
 from tests import programs
-from tests.unit.drivers.sshd import free_port, make_key, running
+from tests.support.servers.sshd import free_port, make_key, running
 
 pytestmark = programs.needs("ssh", "ssh-add", "ssh-agent", "ssh-keygen", "sshd")
 ME = pwd.getpwuid(os.getuid()).pw_name

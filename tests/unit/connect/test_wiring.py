@@ -17,7 +17,7 @@ from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from tests.support.paths import ROOT
-from tests.unit.drivers.sshd import free_port
+from tests.support.servers.sshd import free_port
 
 RACK = ROOT / "inventory/rack.yaml"
 

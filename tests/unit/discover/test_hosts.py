@@ -30,11 +30,11 @@ from blackstart.model.host_survey import Listener
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.maas_facts import Interface, Link, MaasNode
 from blackstart.model.observed import Observed
-from tests.contract.played import PLAYER
-from tests.unit.cli.first_contact import Typed, genuine, typed
-from tests.unit.drivers import sshd
-from tests.unit.drivers.captures import needs_captures
-from tests.unit.drivers.tls_server import Authority, serving
+from tests.support.servers import sshd
+from tests.support.servers.tls_server import Authority, serving
+from tests.support.sites.loopback_site import PLAYER
+from tests.support.vendors.pve_recorded_cluster import Typed, genuine, typed
+from tests.support.vendors.pve_responses import needs_captures
 
 ME = pwd.getpwuid(os.getuid()).pw_name
 ABSENT = "absent"

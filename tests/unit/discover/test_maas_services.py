@@ -13,10 +13,10 @@ from blackstart.discover.maas_services import NO_SERVICES, find_maas_services
 from blackstart.drivers.libvirt.domains import survey_domains
 from blackstart.loader.inventory import parse
 from blackstart.model.host_survey import Daemons
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.maas_site import BOX, CARD, WELL
 from tests.unit.discover.test_domains import GUEST, KVM, found, virsh
 from tests.unit.drivers.test_libvirt import MAC
-from tests.unit.invariants.site import seen
-from tests.unit.model.maas_site import BOX, CARD, WELL
 
 
 def discovered(

@@ -12,18 +12,18 @@ from blackstart.discover.merge import add_missing_entries
 from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory, SshAccess
-from tests.looks import power
+from tests.support.checks import look_power
 from tests.unit.discover.test_hosts import plain
 
 
 def host(name: str, number: int, monitor: str = "") -> HostFound:
     address = f"192.0.2.{number}"
-    files = dict(power.SETUPS["nut installed"])
+    files = dict(look_power.SETUPS["nut installed"])
     files["/etc/nut/upsmon.conf"] += f"MONITOR {monitor}\n" if monitor else ""
     said = {
         key: SectionOutput(tuple(text.splitlines())) for key, text in plain(name, address).items()
     }
-    said |= power.shown(files, {})
+    said |= look_power.shown(files, {})
     return HostFound(address, address, SshAccess(), parse_survey(name, said))
 
 
@@ -33,8 +33,8 @@ def text_of(*hosts: HostFound) -> str:
 
 def rack(pve2: str = "") -> str:
     return text_of(
-        host("nas1", 20, f"rackups@localhost 1 mon {power.PASSWORD} primary"),
-        host("pve1", 11, f"rackups@192.0.2.20 1 mon {power.PASSWORD} secondary"),
+        host("nas1", 20, f"rackups@localhost 1 mon {look_power.PASSWORD} primary"),
+        host("pve1", 11, f"rackups@192.0.2.20 1 mon {look_power.PASSWORD} secondary"),
         host("pve2", 12, pve2),
     )
 
@@ -56,7 +56,7 @@ def test_discover_writes_the_nut_primary_and_its_secondaries() -> None:
     fed = {"feeds": ("nas1", "pve1", "pve2"), "secondaries": ("pve1", "pve2")}
     assert supplies(text) == {"rackups": {"host": "nas1", "name": "rackups", **fed}}
     assert "# decide: `feeds` assumes" in text
-    assert power.PASSWORD not in text
+    assert look_power.PASSWORD not in text
 
 
 def test_discover_adds_the_ups_of_an_unscanned_nut_server_by_ip_but_not_by_unknown_hostname() -> (

@@ -12,9 +12,7 @@ import pytest
 from blackstart.cli.main import COMMANDS
 from blackstart.model.fault_table import SHIPPED
 from blackstart.safety.guard import GUARDS
-from tests.support.paths import ROOT
-
-from .authoring import (
+from tests.support.docs.authoring import (
     API_PAGE,
     HELPERS_PAGE,
     MADE,
@@ -24,7 +22,8 @@ from .authoring import (
     sections,
     write_page,
 )
-from .reference import commands_page, inventory_page, worlds_page
+from tests.support.docs.reference import commands_page, inventory_page, worlds_page
+from tests.support.paths import ROOT
 
 PAGES = [
     *sorted(ROOT.glob("*.md")),

@@ -14,12 +14,11 @@ from blackstart.faults.reboot import reboot
 from blackstart.invariants.base import Invariant
 from blackstart.model import fault_table
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.unit.checks.host_boots import fstab
+from tests.support.checks.host_boots import fstab
+from tests.support.docs.authoring import PAGE
+from tests.support.sites.inventories import small_site
 from tests.unit.drill.test_drill import Bench
 from tests.unit.plugin.test_plugin import run
-
-from .authoring import PAGE
 
 BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
 

@@ -21,11 +21,11 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sNode
 from blackstart.model.observed import Observed
 from blackstart.model.reach import Reach, State, verdict_of
-from tests.unit.cli.first_contact import BASE, GRANT, SEES_ALL, TOKEN, genuine, typed
-from tests.unit.doctor.doctoring import MAC, Names, NoPower, contacts, declared, only
-from tests.unit.drivers.captures import data, needs_captures, replay
-from tests.unit.drivers.sshd import free_port
-from tests.unit.drivers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.sites.doctor_site import MAC, Names, NoPower, contacts, declared, only
+from tests.support.vendors.pve_recorded_cluster import BASE, GRANT, SEES_ALL, TOKEN, genuine, typed
+from tests.support.vendors.pve_responses import data, needs_captures, replay
 
 
 @needs_captures

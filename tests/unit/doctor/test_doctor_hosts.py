@@ -17,10 +17,10 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege
 from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.reach import Reach, State
+from tests.support.servers import sshd as server
+from tests.support.servers.sshd import free_port
+from tests.support.sites.doctor_site import MAC, contacts, declared, only
 from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.doctor.doctoring import MAC, contacts, declared, only
-from tests.unit.drivers import sshd as server
-from tests.unit.drivers.sshd import free_port
 from tests.unit.drivers.test_libvirt import Host
 
 ME = pwd.getpwuid(os.getuid()).pw_name

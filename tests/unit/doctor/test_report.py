@@ -11,7 +11,7 @@ from blackstart.doctor.rounds import check_all_endpoints
 from blackstart.drivers.reach import misconfigured_result
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from tests.unit.doctor.doctoring import contacts, declared
+from tests.support.sites.doctor_site import contacts, declared
 
 ADDRESSES = {"pve1": "127.0.0.1", "pve2": "127.0.0.2", "pve12": "127.0.0.12"}
 SITE = declared(

@@ -12,9 +12,9 @@ from blackstart.model.client_mounts import READ_TABLE
 from blackstart.probes.mount import MountProbe
 from blackstart.probes.runner import ProbeRunner
 from blackstart.simulation.world import World
-from tests.simulation.families import shared_site
-from tests.simulation.site import site_of
-from tests.unit.probes.watching import until
+from tests.support.common.timing import until
+from tests.support.drills.fault_families import shared_site
+from tests.support.sites.simulated import site_of
 
 
 @dataclass

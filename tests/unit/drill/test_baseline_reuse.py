@@ -17,12 +17,12 @@ from blackstart.invariants import guests_boot
 from blackstart.loader.inventory import parse
 from blackstart.model.observed import Observed
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Harness
-from tests.simulation.inventories import small_site
+from tests.support.drills.harness import Harness
+from tests.support.invariants.drill_evidence import good
+from tests.support.sites.inventories import small_site
 from tests.unit.drill.test_host_states import Host
 from tests.unit.hoststate.states import page, state
 from tests.unit.hoststate.test_compare import SITE
-from tests.unit.invariants.site import good
 
 LOG = SimpleNamespace(save=lambda *_: None, note=print)
 

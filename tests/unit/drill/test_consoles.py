@@ -19,7 +19,7 @@ from blackstart.model.stopped_boot import find_boot_stop_line
 from blackstart.reports.drill.terminal import Headlines
 from blackstart.safety.journal import read
 from blackstart.simulation.world import World
-from tests.unit.faults.dark_site import Bench
+from tests.support.sites.power_outage_site import Bench
 
 SHELL = (
     'You are in emergency mode. After logging in, type "journalctl -xb" to view\n'

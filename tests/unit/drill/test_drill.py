@@ -24,9 +24,9 @@ from blackstart.safety.journal import Reading, read
 from blackstart.safety.open_faults import open_faults
 from blackstart.safety.terms import Terms
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Watcher
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.drills.harness import Watcher
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 
 @dataclass

@@ -17,8 +17,8 @@ from blackstart.faults.service_stop import stop_service
 from blackstart.loader.inventory import load
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import CASES, fault_of, shared_site
+from tests.support.drills.fault_families import CASES, fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 FIRST = restart_service("dns2", "isc-dhcp-server.service")
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 @pytest.mark.parametrize(("arm_refused", "least_s", "most_s"), [(False, 10, 60), (True, 0, 0)])

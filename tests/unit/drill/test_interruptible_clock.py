@@ -9,8 +9,8 @@ import pytest
 from blackstart.drill.clock import DrillAborted, InterruptibleClock, NeverDownCondition
 from blackstart.model.inventory import NeverDown
 from blackstart.simulation.world import Lies, SimulatedClock, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 class Answering:

@@ -9,8 +9,8 @@ import pytest
 from blackstart.model.observed import Observed
 from blackstart.simulation.drivers import NoNames
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 GLOBAL, LOCAL = "2001:db8:1::5", "fd00::5"
 

@@ -12,9 +12,9 @@ from blackstart.invariants.no_oom_kills import no_oom_kills
 from blackstart.model.host_comparison import STEP
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
+from tests.support.common.matchers import Ending
+from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
 from tests.unit.hoststate.test_assessment import BROKEN, WELL, entry
-from tests.unit.invariants.site import good, put, seen, series, site, with_series
-from tests.unit.support.ending import Ending
 
 
 class Drill:

@@ -22,10 +22,10 @@ from blackstart.reports.drill.terminal import lines
 from blackstart.reports.history.record import history
 from blackstart.safety.terms import Terms
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Watcher
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.unit.monitors.scripted import Rule, Stack, Target, declared
+from tests.support.drills.harness import Watcher
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
+from tests.support.vendors.monitor_responses import Rule, Stack, Target, declared
 
 
 class Lab:

@@ -8,8 +8,8 @@ from blackstart.drill.pod_probes import PodProbes, with_probed_times
 from blackstart.drivers.time import SystemClock
 from blackstart.model.samples import Sample, Series
 from blackstart.model.service_outages import HostOutages, ServiceOutage
+from tests.support.invariants.drill_evidence import site
 from tests.unit.hoststate.kubernetes.cluster import Cluster
-from tests.unit.invariants.site import site
 
 WIKI = "container default/wiki/wiki"
 

@@ -13,9 +13,9 @@ from blackstart.invariants import guests_boot
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.safety.terms import Terms
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Watcher
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.drills.harness import Watcher
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 LOST = Observed(source="ssh a2: who", error="no answer within 8 s")
 

@@ -19,8 +19,8 @@ from blackstart.model.deadman import DeadMan
 from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 @pytest.fixture

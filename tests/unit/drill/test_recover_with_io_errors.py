@@ -17,8 +17,8 @@ from click.testing import CliRunner
 from blackstart.drill.recover import Recovered
 from blackstart.simulation.world import Lies, World
 from blackstart.ui.output import BackgroundPrinter
-from tests.simulation.drilling import Harness, Watcher
-from tests.simulation.families import shared_site
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness, Watcher
 from tests.support.paths import ROOT
 from tests.unit.drill.test_recover import broken
 

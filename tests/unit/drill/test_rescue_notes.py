@@ -14,8 +14,8 @@ from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
 from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import circumstances_of, site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import circumstances_of, site_of
 from tests.unit.drill.test_drill import Watcher
 
 

@@ -14,9 +14,9 @@ from blackstart.model.observed import unknown_fact
 from blackstart.model.service_outages import HostOutages
 from blackstart.probes.base import NotAsked
 from blackstart.probes.dns import ResolverProbe
+from tests.support.servers.loopback import LOOPBACK, DnsServer
+from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, two_nodes, with_pihole
 from tests.unit.hoststate.states import state
-from tests.unit.model.appliance import ADDRESS, MAC, NEIGHBOUR, two_nodes, with_pihole
-from tests.unit.probes.servers import LOOPBACK, DnsServer
 
 ZONE = {"a1.lab.test": ["192.0.2.11"]}
 DECLARED = {

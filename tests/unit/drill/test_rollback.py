@@ -18,8 +18,8 @@ from blackstart.model.deadman import DeadMan
 from blackstart.safety.journal import Journal, read
 from blackstart.safety.terms import Note, NoteKind
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 @pytest.fixture

@@ -15,8 +15,8 @@ from blackstart.invariants.recovering import measure_recovery
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.runner import ProbeRunner
 from blackstart.simulation.world import World
-from tests.simulation.families import shared_site
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import shared_site
+from tests.support.sites.simulated import site_of
 from tests.unit.probes.test_runner import Scripted
 
 

@@ -16,8 +16,8 @@ from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.safety.halt import halt
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import shared_site
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness
 
 
 def harness_with(root, **limits):

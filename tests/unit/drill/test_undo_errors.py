@@ -12,7 +12,7 @@ from blackstart.faults.planned_undo import SETTLE_S, PlannedUndo, run_undo_actio
 from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.undo import START_BOUND_S, DropTable, Redeploy, StartGuest, StartUnit
 from blackstart.safety.deadman import DeadMen, Renewal
-from tests.unit.support.ending import Ending
+from tests.support.common.matchers import Ending
 
 OK, FAILS = CommandResult(0, "", ""), CommandResult(1, "", "")
 UNIT, TABLE = StartUnit(unit="a.service"), DropTable(table="blackstart_a")

@@ -9,8 +9,8 @@ from blackstart.errors import Unreachable
 from blackstart.faults.reboot import reboot
 from blackstart.invariants.guests_boot import guests_boot
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.inventories import small_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.inventories import small_site
 
 FAULT = reboot("a1")
 

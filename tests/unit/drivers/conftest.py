@@ -9,9 +9,8 @@ import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.drivers.ssh.runner import SshRunner
-
-from . import sshd as server
-from .tls_server import Authority, Server, serving
+from tests.support.servers import sshd as server
+from tests.support.servers.tls_server import Authority, Server, serving
 
 
 @pytest.fixture

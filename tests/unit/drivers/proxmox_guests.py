@@ -9,9 +9,8 @@ from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.time import SystemClock
 from blackstart.model.inventory import Guest
-
-from .captures import data
-from .tls_server import Reply
+from tests.support.servers.tls_server import Reply
+from tests.support.vendors.pve_responses import data
 
 BASE = "GET /api2/json"
 VM = f"{BASE}/nodes/pve1/qemu/100"

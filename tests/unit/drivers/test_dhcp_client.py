@@ -11,8 +11,7 @@ import pytest
 from blackstart.drivers.dhcp import client as module
 from blackstart.drivers.dhcp.client import MAC, DhcpClient, Kind, Lease, Wire
 from blackstart.errors import Rejected, TimedOut, UsageError
-
-from .dhcp_server import Asked, Script, answer, serving
+from tests.support.servers.dhcp_server import Asked, Script, answer, serving
 
 ADDRESS, SERVER = IPv4Address("192.0.2.220"), IPv4Address("192.0.2.53")
 OTHER = IPv4Address("192.0.2.9")

@@ -11,8 +11,7 @@ from blackstart.drivers.dhcp import client as module
 from blackstart.drivers.dhcp.client import DhcpLeases, Kind
 from blackstart.model.dhcp_facts import LeaseTrial
 from blackstart.model.observed import Observed
-
-from .dhcp_server import Asked, Script, Server, answer, serving_beside
+from tests.support.servers.dhcp_server import Asked, Script, Server, answer, serving_beside
 
 SERVER = "127.0.0.1"
 """What the client gives back goes there."""

@@ -10,8 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from blackstart.drivers.dhcp.client import Kind, Malformed, Message, decode, encode
-
-from .dhcp_server import FIXED, answer, read
+from tests.support.servers.dhcp_server import FIXED, answer, read
 
 MAC = "02:62:6c:6b:73:74"
 ASKED = read(encode(Message(Kind.DISCOVER, 0x3903F326, MAC)))

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from blackstart.drivers.dhcp.client import DhcpOffers, Kind
-
-from .dhcp_server import Asked, Script, answer, serving_beside
+from tests.support.servers.dhcp_server import Asked, Script, answer, serving_beside
 
 
 def look(script: Script) -> tuple[str, ...] | None:

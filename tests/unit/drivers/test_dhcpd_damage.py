@@ -18,9 +18,8 @@ from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import HostEntry
-from tests.unit.support.any_text import CHARACTERS
-
-from .dhcpd_files import CONFIGURATION, LEASES, RECORDED, recorded
+from tests.support.common.text_strategies import CHARACTERS
+from tests.support.vendors.dhcpd_files import CONFIGURATION, LEASES, RECORDED, recorded
 
 Given = Mapping[tuple[str, str | None], tuple[str, ...]]
 """What is given to whom: by the kind of record and the MAC."""

@@ -9,8 +9,7 @@ import pytest
 from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
 from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import HostEntry
-
-from .dhcpd_files import LEASES, needs_recorded, recorded
+from tests.support.vendors.dhcpd_files import LEASES, needs_recorded, recorded
 
 
 def live(file: LeaseFile) -> dict[str, tuple[str | None, tuple[str, ...]]]:

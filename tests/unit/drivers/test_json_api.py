@@ -10,8 +10,7 @@ import pytest
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.https import Bounds, JsonApi, Trust
 from blackstart.errors import Unreachable, Untrusted
-
-from .tls_server import Asked, Authority, Reply, Server
+from tests.support.servers.tls_server import Asked, Authority, Reply, Server
 
 BOUNDS = Bounds(5, 5, 10)
 

@@ -17,11 +17,10 @@ from blackstart.drivers import k3s as module
 from blackstart.drivers.k3s import K3sServers
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.k3s_facts import K3sNode
-
-from . import k3s_answers as answers
-from .k3s_answers import NODES, READYZ, TOKEN, VERSION
-from .sshd import free_port
-from .tls_server import Authority, Reply, Server, serving
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority, Reply, Server, serving
+from tests.unit.drivers import k3s_responses as answers
+from tests.unit.drivers.k3s_responses import NODES, READYZ, TOKEN, VERSION
 
 
 @pytest.fixture(autouse=True)

@@ -15,8 +15,8 @@ from blackstart.errors import Unproven, Unreachable, Untrusted
 from blackstart.model.families import family
 from blackstart.verification.named import Named
 from blackstart.verification.outage import unresolved_name_findings
-from tests.unit.drivers import sshd
-from tests.unit.drivers.tls_server import Reply
+from tests.support.servers import sshd
+from tests.support.servers.tls_server import Reply
 
 LOOPBACK = "127.0.0.1"
 

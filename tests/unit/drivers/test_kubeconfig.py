@@ -17,10 +17,9 @@ from blackstart.drivers.kubeconfig import Login, read_login
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.runtime.redaction import redact
 from blackstart.secrets import resolve_path
-
-from . import k3s_answers as answers
-from .k3s_answers import NODES, TOKEN
-from .tls_server import Authority, Server, serving
+from tests.support.servers.tls_server import Authority, Server, serving
+from tests.unit.drivers import k3s_responses as answers
+from tests.unit.drivers.k3s_responses import NODES, TOKEN
 
 # As k3s writes it, in this order, on one line each.
 K3S_YAML = """\

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from blackstart.drivers.maas import answers
 from blackstart.errors import Rejected
 from blackstart.model.maas_facts import DynamicRange, Reservation
-from tests.unit.support.any_text import CHARACTERS
+from tests.support.common.text_strategies import CHARACTERS
 
 VLAN = {"id": 5001, "dhcp_on": True, "primary_rack": "aaaaaa", "secondary_rack": "bbbbbb"}
 SUBNET = {

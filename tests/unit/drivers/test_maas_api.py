@@ -19,9 +19,8 @@ from blackstart.drivers.maas.api import Key, MaasApi, parse_key
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.reach import State
 from blackstart.runtime.redaction import REDACTED, redact
-
-from .sshd import free_port
-from .tls_server import Authority, Reply, Server, serving
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority, Reply, Server, serving
 
 TOKEN, SECRET = "tok4Zq8sWx2eRt6yUi", "sEc9kLm3nBv7cXz1aQwErTyUiOp"
 KEY = Key("cOnSuMeR1", TOKEN, SECRET)

@@ -21,7 +21,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.shipped import resolve_shipped
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports.drill_directory import Story, make
 
 ENTITIES = 6
 KEPT_S = 60.0

@@ -19,12 +19,12 @@ from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.drivers.tls import TlsLook
 from blackstart.loader.inventory import parse
 from blackstart.probes.http import HttpProbe, create_tls_context
+from tests.support.servers.tls_server import Authority, Reply, Server, _Handler, serving
+from tests.support.vendors.pve_responses import data
+from tests.unit.drivers import k3s_responses as k3s
 
-from . import k3s_answers as k3s
-from .captures import data
 from .test_proxmox_api import TOKEN
 from .test_redfish import SYSTEM, system
-from .tls_server import Authority, Reply, Server, _Handler, serving
 
 LOOPBACK = "::1"
 

@@ -11,9 +11,8 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.parts import fingerprint as plain
-
-from .captures import data
-from .tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.vendors.pve_responses import data
 
 SECRET = "5e3a9f10-0000-4000-8000-7c0ffee00001"
 TOKEN = Token("drill@pve", "t1", SECRET)

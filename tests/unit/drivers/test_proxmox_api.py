@@ -12,10 +12,9 @@ import pytest
 from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token, parse_token
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
-
-from .captures import data, needs_captures, replay
-from .sshd import free_port
-from .tls_server import Authority, Reply, Server, serving
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority, Reply, Server, serving
+from tests.support.vendors.pve_responses import data, needs_captures, replay
 
 SECRET = "5e3a9f10-0000-4000-8000-7c0ffee00001"
 TOKEN = Token("drill@pve", "t1", SECRET)

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drivers.proxmox.backups import ProxmoxArchives
 from blackstart.errors import Rejected
-from tests.unit.rehearsal.archives import archived_guest
+from tests.support.copies.archives import archived_guest
 
 GIB = 1 << 30
 MACHINE = """\

@@ -11,8 +11,7 @@ from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.answers import parse_boolean, parse_integer
 from blackstart.errors import Rejected
 from blackstart.model.guest_volumes import memory_range_mib, vm_boot_order, volumes_opened_at_start
-
-from .captures import needs_captures, replay
+from tests.support.vendors.pve_responses import needs_captures, replay
 
 
 def data_of(name: str) -> Any:

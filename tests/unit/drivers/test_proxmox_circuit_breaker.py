@@ -22,9 +22,8 @@ from blackstart.drivers.proxmox.api import (
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
-
-from .captures import data
-from .tls_server import Asked, Authority, Reply, Server
+from tests.support.servers.tls_server import Asked, Authority, Reply, Server
+from tests.support.vendors.pve_responses import data
 
 BASE = "/api2/json"
 TOKEN = Token("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")

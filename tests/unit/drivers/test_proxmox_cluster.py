@@ -11,10 +11,10 @@ from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
+from tests.support.servers.tls_server import Authority, Reply, Server
+from tests.support.vendors.pve_responses import data, needs_captures, replay
 
-from .captures import data, needs_captures, replay
 from .proxmox_guests import BASE
-from .tls_server import Authority, Reply, Server
 
 STATUS = f"{BASE}/cluster/status"
 TASKS = f"{BASE}/cluster/tasks"

@@ -20,10 +20,10 @@ from blackstart.drivers.proxmox.questions import ProxmoxQuestions
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.proxmox_facts import Pool
+from tests.support.servers.tls_server import Asked, Authority, Reply, Server
+from tests.support.vendors.pve_responses import data, needs_captures, replay
 
-from .captures import data, needs_captures, replay
 from .proxmox_guests import BASE
-from .tls_server import Asked, Authority, Reply, Server
 
 TOKEN = Token("drill@pve", "t1", "5e3a9f10-0000-4000-8000-7c0ffee00001")
 

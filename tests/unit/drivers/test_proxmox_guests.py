@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi
+from tests.support.servers.tls_server import Reply, Server
+from tests.support.vendors.pve_responses import data, from_log, needs_captures, replay
 
-from .captures import data, from_log, needs_captures, replay
 from .proxmox_guests import BASE, VM, guest, guests, resources
-from .tls_server import Reply, Server
 
 AGENT = {
     "result": [

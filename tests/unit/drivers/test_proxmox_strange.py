@@ -12,10 +12,10 @@ from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
 from blackstart.model.proxmox_facts import ProxmoxFacts
+from tests.support.servers.tls_server import Server
+from tests.support.vendors.pve_responses import data
 
-from .captures import data
 from .proxmox_guests import BASE, VM, guest, guests, resources
-from .tls_server import Server
 
 RIGHTS = dict.fromkeys(
     (

@@ -8,10 +8,10 @@ from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.model.circumstances import Vitals
+from tests.support.servers.tls_server import Asked, Reply, Server
+from tests.support.vendors.pve_responses import data, from_log, needs_captures, replay
 
-from .captures import data, from_log, needs_captures, replay
 from .proxmox_guests import BASE, VM, guest, guests, resources
-from .tls_server import Asked, Reply, Server
 
 
 class TestTasks:

@@ -14,10 +14,10 @@ import pytest
 from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.errors import DriverError, NotOffered, Rejected, Unreachable, UsageError
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority, Reply, Server, serving
 
-from .sshd import free_port
 from .test_power import Way
-from .tls_server import Authority, Reply, Server, serving
 
 ROOT = "/redfish/v1"
 SYSTEM = f"{ROOT}/Systems/pve1"

@@ -18,9 +18,8 @@ from blackstart.drivers.ssh import link as ssh
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.errors import DriverError, TimedOut, Unreachable
-
-from . import sshd as server
-from .sshd import Sshd
+from tests.support.servers import sshd as server
+from tests.support.servers.sshd import Sshd
 
 PATIENT_S = 60
 """For a command that ends by itself: a bound for the slowest machine, which nothing waits out."""

@@ -26,8 +26,7 @@ from blackstart.drivers.ssh.connection import (
 )
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable
-
-from .sshd import Sshd, free_port, make_key
+from tests.support.servers.sshd import Sshd, free_port, make_key
 
 
 def refusal(target: SshTarget, *, timeout_s: float = 10) -> DriverError:

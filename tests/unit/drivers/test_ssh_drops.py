@@ -12,8 +12,7 @@ from paramiko.common import MSG_CHANNEL_DATA
 
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Unreachable
-
-from .sshd import Sshd
+from tests.support.servers.sshd import Sshd
 
 TIMEOUT_S = 60
 

@@ -16,8 +16,7 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.errors import Rejected
-
-from .tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 
 MIB = 1 << 20
 ENDLESS = Reply(body=b" " * (1 << 14), endless=True)

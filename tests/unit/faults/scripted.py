@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 Answer = str | int | CommandResult | DriverError
 Rule = Answer | Callable[[], Answer]

@@ -20,7 +20,7 @@ from blackstart.faults.clock import (
 )
 from blackstart.model.changes import StopUnit
 from blackstart.model.undo import StartUnit
-from tests.rights import need_namespaces
+from tests.support.common.privileges import need_namespaces
 
 from .scripted import scripted
 

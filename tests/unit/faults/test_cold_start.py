@@ -19,7 +19,7 @@ from blackstart.safety.halt import halt
 from blackstart.simulation.drivers import SimulatedGuests, SimulatedPower
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
+from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
 def test_cold_start_powers_off_all_nodes_and_bmc_timers_power_the_nas_on_last(

@@ -10,8 +10,8 @@ import pytest
 from blackstart.errors import Rejected
 from blackstart.faults.disk import FILL, FillDisk, RemoveFill, fill_disk, kubelet_command
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 from .scripted import scripted
 

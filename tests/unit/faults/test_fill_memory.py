@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.faults.memory_fill import CHUNK_MIB, STUCK_S, FillMemory
-from tests.rights import need_namespaces
+from tests.support.common.privileges import need_namespaces
 
 MIB = 64
 MUCH_MIB = 1024

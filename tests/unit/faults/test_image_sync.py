@@ -17,8 +17,8 @@ from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
 from blackstart.model.undo import StartGuest
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 from .scripted import Rule, Scripted
 from .test_memory import kernel, oom

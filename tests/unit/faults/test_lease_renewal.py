@@ -26,9 +26,9 @@ from blackstart.faults.lease_renewal import (
 from blackstart.faults.registry import reverter_of
 from blackstart.model.facts import GuestFacts, Observed
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.unit.invariants.site import lost, seen
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 from .scripted import Rule, Scripted
 

@@ -19,7 +19,7 @@ from blackstart.faults.memory import fill_memory, fill_memory_until_oom
 from blackstart.faults.memory_fill import Unmount
 from blackstart.faults.memory_readings import KILLERS
 from blackstart.model.undo import EndOwnUnit, StartGuest
-from tests.rights import refused
+from tests.support.common.privileges import refused
 
 from .scripted import Answer, Rule, scripted
 

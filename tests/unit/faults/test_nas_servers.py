@@ -9,8 +9,8 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.nas_servers import smb_stop_steps
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 from tests.unit.collect.local import LocalRunner, tool
 
 SYSTEMCTL = """\

@@ -10,7 +10,7 @@ import pytest
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults.packet_loss import lose_packets
 from blackstart.faults.registry import changes_of
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 
 from .scripted import scripted
 

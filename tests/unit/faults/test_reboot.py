@@ -6,8 +6,7 @@ from pathlib import Path
 
 from blackstart.faults.base import Proof
 from blackstart.faults.reboot import has_booted, reboot
-
-from .dark_site import Bench
+from tests.support.sites.power_outage_site import Bench
 
 
 def test_node_counts_as_booted_once_it_responds_and_systemd_has_finished_starting(

@@ -19,7 +19,7 @@ from blackstart.faults.redeploying import (
 )
 from blackstart.faults.steps import read_undo
 from blackstart.model.undo import Redeploy
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 
 from .docker_host import (
     ANONYMOUS,

@@ -20,9 +20,8 @@ from blackstart.faults.restore.plan import undo_for_any_victim
 from blackstart.faults.restore.status import reset_attempts
 from blackstart.faults.restore.stopped import suspend_restart_policies
 from blackstart.model.cluster import Cluster, Health, Member, Resource, View
+from tests.support.hosts.fake_docker import EngineHost
 from tests.unit.services.stock_host import Host
-
-from .fake_engine import EngineHost
 
 DOCKER = ServiceTarget("box", "docker", "unit")
 WEB = ServiceTarget("box", "web", "container")

@@ -17,8 +17,8 @@ from blackstart.faults.unit_hold import LIST_EDITED_UNITS
 from blackstart.faults.unit_steps import kill_command
 from blackstart.model.deadman import RUN
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 from .scripted import scripted
 

@@ -15,7 +15,7 @@ from blackstart.safety.guards.witness import Witnessed
 from blackstart.safety.journal import read
 from blackstart.simulation.drivers import SimulatedPower
 from blackstart.simulation.failure_modes import Lies
-from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
+from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
 @pytest.mark.parametrize("unwilling", MACHINES)

@@ -7,9 +7,9 @@ from blackstart.forecast.collect import calculate_expectation
 from blackstart.forecast.model import Basis
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
-from tests.unit.checks.calling import checks_in
-from tests.unit.graph.outages import REBOOT, SITE, drill
-from tests.unit.graph.sites import with_guest
+from tests.support.checks.check_runner import checks_in
+from tests.support.sites.graph_sites import with_guest
+from tests.support.sites.outages import REBOOT, SITE, drill
 
 LOCKED = Finding(
     check="guest_is_not_locked",

@@ -12,8 +12,8 @@ from blackstart.forecast.critical_path import longest_chain, suggest_speedups
 from blackstart.forecast.model import Occasion
 from blackstart.forecast.predict import forecast
 from blackstart.model.inventory import Inventory
-from tests.unit.graph import sites
-from tests.unit.graph.outages import (
+from tests.support.sites import graph_sites
+from tests.support.sites.outages import (
     COLD_START,
     REBOOT,
     SITE,
@@ -110,23 +110,25 @@ def test_suggested_shorter_start_delay_is_still_longer_than_the_guest_takes_to_b
 
 def test_suggested_startup_change_never_starts_a_guest_before_its_nas_storage():
     def on_the_nas(given, guest):
-        return sites.with_guest(given, guest, scsi0="nas-vms:1/disk.raw,size=8G")
+        return graph_sites.with_guest(given, guest, scsi0="nas-vms:1/disk.raw,size=8G")
 
     assert proposal(drilled(on_the_nas(LONG_DELAY, "vault")), "start-delay") is None
     assert proposal(drilled(on_the_nas(DNS_LATE, "maas")), "start-order") is None
     assert suggest_speedups(drilled(thin(DNS_LATE)), REBOOT) == (), "its stores are not known"
-    awaited = sites.with_fstab(on_the_nas(LONG_DELAY, "vault"), pve1=sites.fstab(sites.PLAIN))
+    awaited = graph_sites.with_fstab(
+        on_the_nas(LONG_DELAY, "vault"), pve1=graph_sites.fstab(graph_sites.PLAIN)
+    )
     assert proposal(drilled(awaited), "start-delay") is not None
 
 
 def test_suggested_start_order_never_moves_a_guest_ahead_of_one_that_serves_storage():
     vault = str(SITE.inventory.guests["vault"].address)
-    serving = sites.with_fstab(DNS_LATE, pve2=sites.fstab(sites.NOFAIL, vault))
+    serving = graph_sites.with_fstab(DNS_LATE, pve2=graph_sites.fstab(graph_sites.NOFAIL, vault))
     assert proposal(drilled(serving), "start-order") is None
 
 
 def test_suggested_startup_changes_for_incus_use_boot_autostart_settings():
-    document = sites.document(10, 2)
+    document = graph_sites.document(10, 2)
     del document["proxmox"]
     for node in ("pve1", "pve2"):
         document["nodes"][node]["api"] = "incus"
@@ -134,9 +136,9 @@ def test_suggested_startup_changes_for_incus_use_boot_autostart_settings():
         del guest["vmid"]
     given = replace(SITE, inventory=Inventory.model_validate(document))
     first = {"boot.autostart.priority": "9", "boot.autostart.delay": "120"}
-    given = sites.with_guest(given, "docker1", **{"boot.autostart.priority": "-1"})
-    given = sites.with_guest(given, "vault", **first)
-    given = sites.with_guest(given, "maas", **{"boot.autostart.delay": "200"})
+    given = graph_sites.with_guest(given, "docker1", **{"boot.autostart.priority": "-1"})
+    given = graph_sites.with_guest(given, "vault", **first)
+    given = graph_sites.with_guest(given, "maas", **{"boot.autostart.delay": "200"})
     known = sources(given, pve1=journal_of_pve1(), maas=journal_of_maas())
     order, delay = (proposal(known, kind) for kind in ("start-order", "start-delay"))
     assert order.command == "incus config set maas boot.autostart.priority=10"
@@ -159,7 +161,10 @@ def test_suggested_fix_for_slow_networkd_wait_online_waits_only_for_the_node_ip(
 
     assert made().gain_s == pytest.approx(117, abs=1)
     assert made(waits_s=0) is None, "the guests did not wait for it"
-    assert made(sites.with_fstab(SITE, pve1=sites.fstab(sites.NOFAIL, "192.0.2.9"))) is None
+    assert (
+        made(graph_sites.with_fstab(SITE, pve1=graph_sites.fstab(graph_sites.NOFAIL, "192.0.2.9")))
+        is None
+    )
     file = tmp_path / "systemd-networkd-wait-online.service.d" / "own-address.conf"
     for command, there in ((made().command, True), (made().undo, False)):
         here = command.replace("/etc/systemd/system", str(tmp_path))

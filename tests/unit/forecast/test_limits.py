@@ -11,7 +11,7 @@ from blackstart.forecast.model import Basis, Forecast, Interval, Return
 from blackstart.forecast.past_boots import Shutdown
 from blackstart.forecast.predict import forecast
 from blackstart.forecast.scoring import score
-from tests.unit.graph.outages import (
+from tests.support.sites.outages import (
     COLD_START,
     GUEST_STOP,
     REBOOT,

@@ -7,8 +7,8 @@ import pytest
 from blackstart.forecast.collect import calculate_expectation
 from blackstart.forecast.predict import RESTARTED_ELSEWHERE
 from blackstart.model.circumstances import HighAvailability, Managed
-from tests.unit.graph.outages import COLD_START, REBOOT, SITE, drill
-from tests.unit.graph.sites import seen
+from tests.support.sites.graph_sites import seen
+from tests.support.sites.outages import COLD_START, REBOOT, SITE, drill
 
 
 def expectation(kind="qemu", occasion=REBOOT, drills=(), **status):

@@ -10,8 +10,8 @@ from blackstart.forecast.model import Basis, Forecast, Interval, Measured, Occas
 from blackstart.forecast.predict import forecast
 from blackstart.forecast.scoring import score, summarise_accuracy
 from blackstart.model.act import Act
-from tests.unit.graph import sites
-from tests.unit.graph.outages import (
+from tests.support.sites import graph_sites
+from tests.support.sites.outages import (
     COLD_START,
     GUEST_STOP,
     OTHER_REBOOT,
@@ -154,7 +154,7 @@ def test_forecast_ignores_drills_of_another_scenario_with_the_same_fault():
 
 
 def test_forecast_says_that_a_guest_with_onboot_off_will_not_return_after_a_reboot():
-    off = sites.with_guest(SITE, "maas", onboot=sites.seen(False))
+    off = graph_sites.with_guest(SITE, "maas", onboot=graph_sites.seen(False))
     by_name = returns(sources(off, [drill(COLD_START)]), REBOOT)
     for name in ("guest/maas", "dns/maas", "service/app2"):  # app2 gets no lease
         assert (by_name[name].basis, by_name[name].back) == (Basis.NEVER, None)
@@ -165,13 +165,13 @@ def test_forecast_says_that_a_guest_with_onboot_off_will_not_return_after_a_rebo
 
 
 def test_boot_cycle_between_two_hosts_blocks_a_cold_start_but_not_a_power_cut_of_one():
-    known = sources(sites.by_name(SITE, "pve1", "pve2"), [drill(OTHER_REBOOT)])
+    known = sources(graph_sites.by_name(SITE, "pve1", "pve2"), [drill(OTHER_REBOOT)])
     assert returns(known, COLD_START)["guest/dns2"].basis is Basis.NEVER
     assert returns(known, POWER_CUT)["guest/dns2"].back is not None
 
 
 def test_forecast_is_unknown_for_an_unreadable_or_unrecovered_guest():
-    unread = returns(sources(sites.unreadable(SITE, "vault"), [drill(COLD_START)]), REBOOT)
+    unread = returns(sources(graph_sites.unreadable(SITE, "vault"), [drill(COLD_START)]), REBOOT)
     assert (unread["guest/vault"].basis, unread["guest/vault"].back) == (Basis.UNKNOWN, None)
     failed = measuring(drill(REBOOT), guest_vault=Seen(gone_s=8, lower_s=600, upper_s=None))
     vault = returns(sources(drills=[drill(REBOOT), failed]), REBOOT)["guest/vault"]
@@ -222,7 +222,7 @@ def test_forecast_adjusts_times_from_earlier_drills_when_guest_startup_settings_
 
 
 def test_migrated_guest_is_not_forecast_from_drills_on_its_old_node():
-    moved = sites.with_guest(SITE, "vault", node=sites.seen("pve2"))
+    moved = graph_sites.with_guest(SITE, "vault", node=graph_sites.seen("pve2"))
     known = sources(moved, [drill(REBOOT), drill(OTHER_REBOOT)])
     assert "guest/vault" not in returns(known, REBOOT)
     assert returns(known, OTHER_REBOOT)["guest/vault"].basis is Basis.ESTIMATE

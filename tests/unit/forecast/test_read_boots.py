@@ -31,8 +31,8 @@ from blackstart.forecast.read_boots import (
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 from tests.unit.collect.local import ScriptedRunner
 
 DAY = 1_790_000_000.0

@@ -5,9 +5,9 @@ import pytest
 from blackstart.forecast.model import Seen
 from blackstart.forecast.predict import forecast
 from blackstart.forecast.services import with_observed_services
+from tests.support.reports.drill_directory import nginx_back
+from tests.support.sites.outages import REBOOT, drill, sources
 from tests.unit.forecast.test_predict import measuring, returns
-from tests.unit.graph.outages import REBOOT, drill, sources
-from tests.unit.reports.drill_directory import nginx_back
 
 
 def timed_drill():

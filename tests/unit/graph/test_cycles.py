@@ -16,13 +16,21 @@ from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.circumstances import HighAvailability, Managed
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.model.verdict import Verdict
-
-from . import sites
-from .sites import NAS_NAME, by_name, fstab, inputs, lost, seen, with_fstab, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import (
+    NAS_NAME,
+    by_name,
+    fstab,
+    inputs,
+    lost,
+    seen,
+    with_fstab,
+    with_guest,
+)
 
 
 def found(given: BootInputs) -> tuple[BootDependencyCycle, ...]:
-    return find_boot_dependency_cycles(sites.graph(given))
+    return find_boot_dependency_cycles(graph_sites.graph(given))
 
 
 def only_its_own(given: BootInputs) -> BootInputs:
@@ -51,7 +59,7 @@ def test_boot_deadlock_is_found_when_only_a_guest_of_the_host_resolves_its_nas_n
 
 
 def test_boot_deadlock_blocks_all_guests_of_the_affected_host_but_not_the_other_host() -> None:
-    graph = sites.graph(INCIDENT)
+    graph = graph_sites.graph(INCIDENT)
     assert {"guest/maas", "guest/docker1", "compose/web", "dhcp/maas"} <= parts_that_never_start(
         graph
     )
@@ -78,7 +86,7 @@ def test_nfs_boot_deadlock_disappears_with_nofail_an_ip_or_an_independent_resolv
     name: str,
 ) -> None:
     assert found(BROKEN_BY[name]) == ()
-    assert "guest/maas" in sites.graph(BROKEN_BY[name]).starting()
+    assert "guest/maas" in graph_sites.graph(BROKEN_BY[name]).starting()
 
 
 def test_two_boot_deadlocks_are_found_when_two_hosts_need_each_others_dns_guest() -> None:
@@ -105,7 +113,7 @@ def test_boot_deadlock_is_found_when_a_host_requires_an_nfs_mount_from_its_own_g
 def on_a_store_by_name(name: str, **changes: str) -> BootInputs:
     store = StorageDefinition(name="nfs", kind="nfs", path="/mnt/pve/nfs", servers=(NAS_NAME,))
     given = only_its_own(with_guest(inputs(7), name, scsi0="nfs:1/disk.raw", **changes))
-    return replace(given, stores=seen((store, *sites.STORES), "api GET storage"))
+    return replace(given, stores=seen((store, *graph_sites.STORES), "api GET storage"))
 
 
 def test_boot_deadlock_is_found_when_the_dns_guest_disk_is_on_nfs_mounted_by_name() -> None:
@@ -122,7 +130,7 @@ def test_guest_ordered_before_the_dns_guest_that_its_storage_needs_never_starts(
     (cycle,) = found(given)
     assert not cycle.deadlock
     assert cycle.parts[:2] == ("start/docker1", "start/maas")
-    assert parts_that_never_start(sites.graph(given)) == {
+    assert parts_that_never_start(graph_sites.graph(given)) == {
         "start/docker1",
         "guest/docker1",
         "compose/web",
@@ -132,7 +140,7 @@ def test_guest_ordered_before_the_dns_guest_that_its_storage_needs_never_starts(
 
 def test_guest_with_onboot_off_fails_the_boot_analysis_but_does_not_block_later_guests() -> None:
     given = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
-    graph = sites.graph(given)
+    graph = graph_sites.graph(given)
     assert graph.by_id["start/maas"].never == "onboot is 0, so its node does not start it"
     assert "start/docker1" in graph.starting()
     assert analyse_boot_graph(graph, given.inventory).verdict is Verdict.FAIL
@@ -142,8 +150,8 @@ def test_ha_managed_guest_starts_in_the_boot_graph_even_with_onboot_off() -> Non
     managed = (Managed(sid="vm:100", node="pve1", state="started"),)
     whole = HighAvailability(managed=managed, maintenance=(), disarmed=False)
     off = with_guest(inputs(3), "maas", onboot=seen(False, "api GET config"))
-    assert "guest/maas" in sites.graph(replace(off, high_availability=seen(whole))).starting()
-    unread = sites.graph(replace(off, high_availability=lost("api GET ha")))
+    assert "guest/maas" in graph_sites.graph(replace(off, high_availability=seen(whole))).starting()
+    unread = graph_sites.graph(replace(off, high_availability=lost("api GET ha")))
     assert "guest/maas" in unread.starting()
     assert {gap.part for gap in unread.unknown} == {it for it in unread.by_id if "start/" in it}
 
@@ -164,7 +172,7 @@ def test_guest_with_ha_state_stopped_or_error_never_starts_in_the_boot_graph(
 ) -> None:
     item = Managed.model_validate({"sid": "vm:100", "node": "pve1", "state": "started", **changes})
     whole = HighAvailability(managed=(item,), maintenance=(), disarmed=False)
-    graph = sites.graph(replace(inputs(3), high_availability=seen(whole)))
+    graph = graph_sites.graph(replace(inputs(3), high_availability=seen(whole)))
     assert (
         graph.by_id["start/maas"].never
         == f"its high availability state is {next(iter(changes.values()))}"
@@ -184,4 +192,4 @@ def test_guest_with_ha_state_stopped_or_error_never_starts_in_the_boot_graph(
 def test_boot_analysis_passes_if_healthy_fails_on_deadlock_and_is_unproven_without_fstab(
     given: BootInputs, verdict: Verdict
 ) -> None:
-    assert analyse_boot_graph(sites.graph(given), given.inventory).verdict is verdict
+    assert analyse_boot_graph(graph_sites.graph(given), given.inventory).verdict is verdict

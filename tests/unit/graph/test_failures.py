@@ -13,13 +13,14 @@ from blackstart.graph.failures import (
 )
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.model.redundancy import declared_guest_clusters
-
-from . import sites
-from .sites import by_name, inputs, seen, with_fstab, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import by_name, inputs, seen, with_fstab, with_guest
 
 
 def failing(given: BootInputs) -> dict[str, Failure]:
-    found = single_points_of_failure(sites.graph(given), declared_guest_clusters(given.inventory))
+    found = single_points_of_failure(
+        graph_sites.graph(given), declared_guest_clusters(given.inventory)
+    )
     return {item.part: item for item in found}
 
 
@@ -27,7 +28,7 @@ def pairs(given: BootInputs) -> dict[str, Shared]:
     return {
         item.name: item
         for item in shared_failure_domains(
-            sites.graph(given), declared_guest_clusters(given.inventory)
+            graph_sites.graph(given), declared_guest_clusters(given.inventory)
         )
     }
 
@@ -69,11 +70,13 @@ def test_dns_guests_on_one_host_have_that_host_as_a_single_point_of_failure() ->
 
 
 def test_single_point_of_failure_is_the_node_when_both_dns_guests_use_its_local_storage() -> None:
-    disk = sites.fstab(sites.NOFAIL, sites.NAS, ("UUID=2", "/srv/local", "ext4", "defaults"))
+    disk = graph_sites.fstab(
+        graph_sites.NOFAIL, graph_sites.NAS, ("UUID=2", "/srv/local", "ext4", "defaults")
+    )
     store = StorageDefinition(name="local", kind="dir", path="/srv/local")
     given = replace(with_fstab(inputs(3), pve1=disk), stores=seen((store,), "api GET storage"))
     given = with_guest(given, "dns2", node=seen("pve1", "api"))
-    assert "store/local on pve1" in sites.graph(given).behind("start/maas")
+    assert "store/local on pve1" in graph_sites.graph(given).behind("start/maas")
     assert [item.part for item in pairs(given)["dns"].domains] == ["node/pve1"]
 
 

@@ -8,18 +8,19 @@ import pytest
 
 from blackstart.graph.cycles import find_boot_dependency_cycles
 from blackstart.graph.spec import mount_server
-from tests.unit.invariants.site import seen
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites import graph_sites
 
-from . import sites
-
-NAME = sites.NAS_NAME
+NAME = graph_sites.NAS_NAME
 
 
 def deadlocks(*lines):
     """Return the cycles through the boot of a host whose only resolver is its own guest."""
-    given = sites.with_fstab(sites.inputs(3), pve1=sites.fstab(sites.NOFAIL, sites.NAS, *lines))
+    given = graph_sites.with_fstab(
+        graph_sites.inputs(3), pve1=graph_sites.fstab(graph_sites.NOFAIL, graph_sites.NAS, *lines)
+    )
     own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
-    graph = sites.graph(replace(given, names={**given.names, "pve1": own}))
+    graph = graph_sites.graph(replace(given, names={**given.names, "pve1": own}))
     return [cycle for cycle in find_boot_dependency_cycles(graph) if "boot/pve1" in cycle.parts]
 
 
@@ -60,7 +61,7 @@ def test_required_bind_mount_of_a_nofail_share_still_causes_a_boot_deadlock():
 
 
 def test_cifs_share_with_an_ip_option_does_not_depend_on_dns_at_boot():
-    assert not deadlocks((f"//{NAME}/data", "/mnt/data", "cifs", f"ip={sites.NAS}"))
+    assert not deadlocks((f"//{NAME}/data", "/mnt/data", "cifs", f"ip={graph_sites.NAS}"))
 
 
 def test_server_is_parsed_from_webdav_and_glusterfs_sources_and_is_none_for_a_local_disk():

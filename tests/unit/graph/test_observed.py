@@ -10,9 +10,9 @@ from blackstart.model.races import Race, SurvivedDelays
 from blackstart.model.verdict import Verdict
 from blackstart.reports.boot_graph.outlook import outlook_lines
 from blackstart.reports.boot_graph.picture import figure_of
-from tests.unit.graph.sites import inputs
-from tests.unit.hoststate.behaviour.hosts import APP, connected, host, service
-from tests.unit.hoststate.startup.hosts import DISK, REDIS, VPN, ordering, server
+from tests.support.sites.graph_sites import inputs
+from tests.support.states.behaviour_states import APP, connected, host, service
+from tests.support.states.startup_states import DISK, REDIS, VPN, ordering, server
 
 GIVEN = inputs()
 OBSERVED = ObservedServices(

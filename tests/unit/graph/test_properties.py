@@ -12,9 +12,16 @@ from blackstart.graph.builder import BootInputs
 from blackstart.graph.cycles import find_boot_dependency_cycles, parts_that_never_start
 from blackstart.graph.outlook import predict_cold_start
 from blackstart.model.boot_graph import LinkKind
-
-from . import sites
-from .sites import NAS, NAS_NAME, fstab, inputs, seen, with_fstab, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import (
+    NAS,
+    NAS_NAME,
+    fstab,
+    inputs,
+    seen,
+    with_fstab,
+    with_guest,
+)
 
 OPTIONS = st.sampled_from(["_netdev", "_netdev,nofail", "noauto", "bg", "x-systemd.automount"])
 SERVERS = st.sampled_from([NAS, NAS_NAME, "nas1", "10.0.0.50", "192.0.2.99"])
@@ -52,7 +59,7 @@ def made(draw: st.DrawFn, servers: st.SearchStrategy[str] = SERVERS) -> BootInpu
 def test_random_site_has_no_boot_cycle_when_mounts_use_ips_and_no_guest_serves_them(
     site: BootInputs,
 ) -> None:
-    graph = sites.graph(site)
+    graph = graph_sites.graph(site)
     order: TopologicalSorter[str] = TopologicalSorter()
     for link in graph.links:
         if link.kind is not LinkKind.WANTS:
@@ -64,7 +71,7 @@ def test_random_site_has_no_boot_cycle_when_mounts_use_ips_and_no_guest_serves_t
 
 @given(made())
 def test_component_that_never_starts_is_in_a_boot_cycle_or_depends_on_one(site: BootInputs) -> None:
-    graph = sites.graph(site)
+    graph = graph_sites.graph(site)
     waiting, found = parts_that_never_start(graph), find_boot_dependency_cycles(graph)
     assert bool(waiting) == bool(found)
     roots = {part for cycle in found for part in cycle.parts}
@@ -75,7 +82,7 @@ def test_component_that_never_starts_is_in_a_boot_cycle_or_depends_on_one(site: 
 def test_every_reported_boot_cycle_is_a_closed_loop_of_real_dependency_edges(
     site: BootInputs,
 ) -> None:
-    graph = sites.graph(site)
+    graph = graph_sites.graph(site)
     for cycle in find_boot_dependency_cycles(graph):
         ends = [link.after for link in cycle.links]
         assert ends == [*cycle.parts[1:], cycle.parts[0]]
@@ -88,7 +95,7 @@ def test_every_reported_boot_cycle_is_a_closed_loop_of_real_dependency_edges(
 def test_nofail_mounts_never_block_a_node_boot(site: BootInputs) -> None:
     hosts = [host for host in site.inventory.nodes if host != "nas1"]
     given_site = with_fstab(site, **{host: fstab("nofail", NAS_NAME) for host in hosts})
-    assert {f"boot/{host}" for host in hosts} <= sites.graph(given_site).starting()
+    assert {f"boot/{host}" for host in hosts} <= graph_sites.graph(given_site).starting()
 
 
 @given(
@@ -98,7 +105,7 @@ def test_nofail_mounts_never_block_a_node_boot(site: BootInputs) -> None:
 def test_no_component_is_predicted_to_start_before_its_dependencies(
     site: BootInputs, back_s: dict[str, float]
 ) -> None:
-    graph = sites.graph(site)
+    graph = graph_sites.graph(site)
     found = predict_cold_start(graph, site.inventory, [("drill", back_s)]).expected()
     at = {item.part: item.at_s for item in found}
     assert set(at) == graph.starting()
@@ -113,7 +120,7 @@ def test_no_component_is_predicted_to_start_before_its_dependencies(
 def test_failing_more_nodes_never_leaves_more_services_running_in_the_boot_graph(
     site: BootInputs,
 ) -> None:
-    graph = sites.graph(site)
+    graph = graph_sites.graph(site)
     one = graph.ready(gone=("node/pve1",))
     both = graph.ready(gone=("node/pve1", "node/nas1"))
     assert both <= one <= graph.ready()

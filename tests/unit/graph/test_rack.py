@@ -17,11 +17,10 @@ from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.model.verdict import Verdict
 from blackstart.rack.seed import corosync, datacenter, hypervisor
 from blackstart.rack.topology import PVE, Guest
-from tests.shipped import RACK
-
-from . import sites
-from .outages import sources
-from .sites import seen
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import seen
+from tests.support.sites.outages import sources
+from tests.support.sites.rack_inventory import RACK
 
 HYPERVISORS = ("pve1", "pve2")
 
@@ -49,7 +48,7 @@ def inputs() -> BootInputs:
         facts=SiteFacts(
             taken_at=0.0,
             guests={
-                guest.name: sites.guest_facts(
+                guest.name: graph_sites.guest_facts(
                     guest.name, 0, guest.node, config=seen(configured(guest), "api config")
                 )
                 for guest in PVE.guests
@@ -71,7 +70,7 @@ def inputs() -> BootInputs:
 
 
 def rack() -> Outlook:
-    return analyse_boot_graph(sites.graph(inputs()), RACK)
+    return analyse_boot_graph(graph_sites.graph(inputs()), RACK)
 
 
 def test_boot_graph_of_the_virtual_test_rack_has_no_cycles_or_unknown_dependencies() -> None:

@@ -8,9 +8,8 @@ from blackstart.graph.builder import BootInputs
 from blackstart.graph.outlook import critical_path, predict_cold_start
 from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
 from blackstart.model.boot_schedule import BootPrediction, Expected
-
-from . import sites
-from .sites import by_name, inputs, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import by_name, inputs, with_guest
 
 COLD = {
     **{"node/pve1": 40.0, "node/pve2": 50.0, "node/nas1": 30.0},
@@ -21,7 +20,7 @@ COLD = {
 
 
 def prediction(given: BootInputs, **drills: dict[str, float]) -> BootPrediction:
-    return predict_cold_start(sites.graph(given), given.inventory, list(drills.items()))
+    return predict_cold_start(graph_sites.graph(given), given.inventory, list(drills.items()))
 
 
 def at(found: BootPrediction, late: dict[str, float] | None = None) -> dict[str, Expected]:
@@ -43,7 +42,7 @@ def test_predicted_boot_times_equal_those_measured_in_an_earlier_cold_start() ->
 def test_longer_start_delay_of_one_guest_postpones_the_predicted_start_of_later_guests() -> None:
     slower = with_guest(inputs(3), "maas", startup="order=1,up=120")
     measured = prediction(inputs(3), cold=COLD)
-    found = at(measured.model_copy(update={"graph": sites.graph(slower)}))
+    found = at(measured.model_copy(update={"graph": graph_sites.graph(slower)}))
     # Its turn was 40 + 30 s and its lease came at 80 s; now it is its turn that holds it up.
     assert found["guest/docker1"].at_s == 40.0 + 120.0 + (120.0 - 80.0)
     assert found["guest/docker1"].held_by == "start/docker1"

@@ -5,15 +5,15 @@ from __future__ import annotations
 from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.cause import Cause
 from blackstart.model.observed import Observed
-from tests.unit.graph import sites
+from tests.support.sites import graph_sites
 
 
 def test_boot_analysis_reports_one_ssh_error_once_even_if_it_hides_several_inputs() -> None:
     cause = Cause("pve1", "the host key of pve1 is unknown", "add pve1 to known_hosts")
     refused = Observed(source="ssh pve1", error="no login", because=cause)
-    given = sites.with_fstab(sites.inputs(), pve1=refused, pve2=sites.lost())
-    given = sites.with_guest(given, "maas", config=refused)
-    result = analyse_boot_graph(sites.graph(given), given.inventory)
+    given = graph_sites.with_fstab(graph_sites.inputs(), pve1=refused, pve2=graph_sites.lost())
+    given = graph_sites.with_guest(given, "maas", config=refused)
+    result = analyse_boot_graph(graph_sites.graph(given), given.inventory)
     others = [str(gap) for gap in result.graph.unknown if gap.because is None]
     assert others
     assert sum(gap.because == cause for gap in result.graph.unknown) > 1

@@ -16,10 +16,10 @@ from blackstart.invariants.came_back import HostRecord, judge_host
 from blackstart.model.comparing import Comparing
 from blackstart.model.inventory import Tolerance
 from blackstart.model.observed import unknown_fact
+from tests.support.common.matchers import Ending
+from tests.support.invariants.drill_evidence import site
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import boot, engines, unit, units
-from tests.unit.invariants.site import site
-from tests.unit.support.ending import Ending
 
 TODAY, YESTERDAY = date(2030, 1, 2), date(2030, 1, 1)
 FAILS, LACKS = unknown_fact("test", "exit 1"), unknown_fact("test", f"{UNAVAILABLE}no Python")

@@ -5,7 +5,7 @@ import pytest
 from blackstart.hoststate.baselines import renew_baseline
 from blackstart.hoststate.compare import compare
 from blackstart.model.observed import Observed
-from tests.unit.hoststate.behaviour.hosts import APP, connected, holding, host, service
+from tests.support.states.behaviour_states import APP, connected, holding, host, service
 from tests.unit.hoststate.states import answer, page
 
 

@@ -26,10 +26,10 @@ from blackstart.hoststate.model import (
 from blackstart.hoststate.recovery import Policy
 from blackstart.hoststate.waiting import HostWait
 from blackstart.model.fixes import is_repair
-from tests.unit.hoststate.behaviour.hosts import APP, host, service
+from tests.support.states.behaviour_states import APP, host, service
+from tests.support.verify.scripted_host import VirtualTime
 from tests.unit.hoststate.states import address, database, page, rules
 from tests.unit.hoststate.subjects.cases import engines, unit, units
-from tests.unit.verification.home import VirtualTime
 
 FAILED = unit("failed", "failed")
 COMPOSE = """services:

@@ -11,7 +11,7 @@ from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Exchange, Question
 from blackstart.hoststate.subjects.answers import parse_answer
-from tests.unit.drivers.tls_server import Authority
+from tests.support.servers.tls_server import Authority
 from tests.unit.hoststate import greeting_server as recorded
 from tests.unit.hoststate.greeting_server import HANDSHAKE, replay
 from tests.unit.hoststate.states import state

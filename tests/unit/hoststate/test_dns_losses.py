@@ -15,8 +15,8 @@ from blackstart.verification.losses import loss_findings
 from blackstart.verification.memory import GoodState, Snapshot
 from blackstart.verification.neighbours import without_repeated_losses
 from blackstart.verification.observation import HostObservation
-from tests.unit.hoststate.guests.records import BOOTED, node, rebooted, vm
-from tests.unit.model.appliance import ADDRESS, two_nodes
+from tests.support.sites.appliance import ADDRESS, two_nodes
+from tests.support.states.hypervisor_states import BOOTED, node, rebooted, vm
 
 INVENTORY = two_nodes()
 RUNNING = vm(BOOTED | {"addresses": (ADDRESS,)}, name="pihole")

@@ -10,7 +10,7 @@ from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.outside import Outside
-from tests.unit.hoststate.fake_host import BRIDGE, HOST, Program, read_host
+from tests.support.hosts.fake_processes import BRIDGE, HOST, Program, read_host
 from tests.unit.hoststate.states import state
 
 MASTER_CF = """\

@@ -22,7 +22,7 @@ from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.containers import CONTAINERS
 from blackstart.hoststate.subjects.units import USER_UNITS
 from blackstart.model.observed import Observed
-from tests.unit.hoststate.behaviour.hosts import judge, listening
+from tests.support.states.behaviour_states import judge, listening
 from tests.unit.hoststate.states import page, rules, state
 
 

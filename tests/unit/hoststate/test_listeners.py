@@ -8,7 +8,7 @@ from blackstart.hoststate import outside
 from blackstart.hoststate.agent.protocols import Direct
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import Listener, Ports, Unit, Units
-from tests.unit.hoststate.fake_host import HOST, Program, read_host
+from tests.support.hosts.fake_processes import HOST, Program, read_host
 from tests.unit.hoststate.states import database, page, state
 
 RESOLVED = Program("systemd-resolved", "127.0.0.53:53/udp")

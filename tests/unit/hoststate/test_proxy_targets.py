@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.hoststate.fake_host import BRIDGE, Program, read_host
+from tests.support.hosts.fake_processes import BRIDGE, Program, read_host
 
 TRAEFIK = Program("traefik", ":80/tcp", network=BRIDGE, published={"80/tcp": 80})
 ROUTER, SERVICE = "traefik.http.routers", "traefik.http.services"

@@ -22,25 +22,25 @@ from blackstart.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
 from blackstart.upgrades import comparison as upgrade_comparison
 from blackstart.verification.losses import loss_findings
 from blackstart.verification.memory import GoodState, Snapshot
+from tests.support.copies import twin_states
+from tests.support.verify.scripted_host import finding
 from tests.unit.rehearsal import test_backup_losses as backups
-from tests.unit.twin import states
 from tests.unit.twin.test_findings import results, trial
-from tests.unit.verification.home import finding
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
-BASELINE = states.baseline()
+BASELINE = twin_states.baseline()
 BEFORE, INVENTORY = BASELINE.state, BASELINE.inventory
 
 
 def with_nginx(unit, **update):
-    units = states.UNITS | {"nginx.service": unit.model_copy(update=update)}
-    return states.snapshot(units=units, listeners={}, boot_id="new")
+    units = twin_states.UNITS | {"nginx.service": unit.model_copy(update=update)}
+    return twin_states.snapshot(units=units, listeners={}, boot_id="new")
 
 
 LOSSES = {
-    "failed unit": with_nginx(states.FAILED),
-    "disabled unit": with_nginx(states.DEAD, file="disabled"),
-    "closed port": with_nginx(states.RUNNING),
+    "failed unit": with_nginx(twin_states.FAILED),
+    "disabled unit": with_nginx(twin_states.DEAD, file="disabled"),
+    "closed port": with_nginx(twin_states.RUNNING),
 }
 
 
@@ -117,8 +117,10 @@ def test_restore_test_verdicts_do_not_depend_on_the_wording_of_problem_messages(
 
 
 def test_twin_suggests_add_wants_as_the_fix_for_a_stopped_static_unit():
-    before = with_nginx(states.RUNNING, file="static", local=True)
-    (loss,) = states.baseline(before).compare(with_nginx(states.DEAD, file="static", local=True))[0]
+    before = with_nginx(twin_states.RUNNING, file="static", local=True)
+    (loss,) = twin_states.baseline(before).compare(
+        with_nginx(twin_states.DEAD, file="static", local=True)
+    )[0]
     assert loss.fix.startswith("systemctl add-wants")
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Firewall, Listener, Mount, Ports
-from tests.unit.hoststate.behaviour.hosts import APP, host, service
+from tests.support.states.behaviour_states import APP, host, service
 from tests.unit.hoststate.subjects.cases import unit, units
 
 HOUR = 3600

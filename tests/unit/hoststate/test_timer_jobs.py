@@ -5,7 +5,7 @@ import pytest
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.fault_window import FaultWindow
-from tests.unit.hoststate.behaviour.hosts import outcome
+from tests.support.states.behaviour_states import outcome
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import unit, units
 

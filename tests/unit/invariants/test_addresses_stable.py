@@ -9,8 +9,7 @@ import pytest
 from blackstart.invariants import addresses_stable
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import MACS, good, lost, put, seen, site
+from tests.support.invariants.drill_evidence import MACS, good, lost, put, seen, site
 
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN
 MAC = MACS["box"]

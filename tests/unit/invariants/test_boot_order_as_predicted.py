@@ -12,10 +12,9 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.model.boot_schedule import BootPrediction
 from blackstart.model.samples import Series
 from blackstart.model.verdict import Judgement, Verdict
-from tests.unit.graph import sites
-from tests.unit.graph.sites import by_name, inputs, with_fstab
-
-from .site import BEGAN, good, series, with_series
+from tests.support.invariants.drill_evidence import BEGAN, good, series, with_series
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import by_name, inputs, with_fstab
 
 FAIL, UNPROVEN, PASS = Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS
 OFF_S = 10.0
@@ -30,10 +29,12 @@ BACK_S = {
 STAGES = [f"stage {number}" for number in (1, 2, 3, 4, 5)]
 
 
-def prediction(given: sites.BootInputs | None = None, *, measured: bool = True) -> BootPrediction:
+def prediction(
+    given: graph_sites.BootInputs | None = None, *, measured: bool = True
+) -> BootPrediction:
     given = given or inputs(3)
     return predict_cold_start(
-        sites.graph(given), given.inventory, [("cold", BACK_S)] if measured else []
+        graph_sites.graph(given), given.inventory, [("cold", BACK_S)] if measured else []
     )
 
 
@@ -167,13 +168,13 @@ def test_boot_order_check_is_unproven_when_fstab_or_a_guest_config_is_unreadable
     assert found.reason.startswith(
         "the boot graph is incomplete for boot/pve1: could not read what it mounts"
     )
-    of_guest = judged(drill(), prediction(sites.unreadable(inputs(3), "maas")))
+    of_guest = judged(drill(), prediction(graph_sites.unreadable(inputs(3), "maas")))
     assert of_guest["stage 3"].verdict is UNPROVEN
     assert of_guest["stage 4"].verdict is PASS, "its services are compared with its observed boot"
 
 
 def test_boot_order_check_passes_when_a_mount_responds_later_than_the_guests_on_it() -> None:
-    given = sites.with_guest(inputs(3), "docker1", scsi0="nas-vms:1/x.raw")
+    given = graph_sites.with_guest(inputs(3), "docker1", scsi0="nas-vms:1/x.raw")
     found = judged(drill(mount__pve1_vms=250.0), prediction(given, measured=False))
     assert {item.verdict for item in found.values()} == {PASS}
 

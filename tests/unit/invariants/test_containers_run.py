@@ -8,8 +8,7 @@ from blackstart.invariants import containers_run
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.facts import Container
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import WEB, good, lost, put, seen, site
+from tests.support.invariants.drill_evidence import WEB, good, lost, put, seen, site
 
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN
 CONTAINERS, SENTINEL = "compose.shop.containers", "compose.shop.sentinel_sha256"

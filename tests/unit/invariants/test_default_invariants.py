@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.invariants import default_invariants
 from blackstart.model.inventory import Inventory, VirtualAddress
-from tests.shipped import RACK
+from tests.support.sites.rack_inventory import RACK
 
 ALL = {
     "guests-boot": {"guests": {}},

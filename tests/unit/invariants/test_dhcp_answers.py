@@ -16,8 +16,15 @@ from blackstart.model.facts import Observed
 from blackstart.model.samples import Series
 from blackstart.model.subjects import guest_hosting_subject, subjects_of
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import When, good, lost, seen, series, site, with_series
+from tests.support.invariants.drill_evidence import (
+    When,
+    good,
+    lost,
+    seen,
+    series,
+    site,
+    with_series,
+)
 
 FAIL, UNPROVEN, PASS = Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS
 SERVER = {"address": "192.0.2.61", "interface": "eno1", "guest": "box", "budget": "60s"}

@@ -10,8 +10,7 @@ import pytest
 from blackstart.invariants.base import DrillEvidence
 from blackstart.invariants.dns_stays_available import dns_stays_available
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import BEGAN, document, good, series, site, with_series
+from tests.support.invariants.drill_evidence import BEGAN, document, good, series, site, with_series
 
 HELD = 60.0
 

@@ -24,12 +24,21 @@ from blackstart.model.differences import NOTHING
 from blackstart.model.facts import NEIGHBOURS, Mount
 from blackstart.model.samples import Sample
 from blackstart.model.verdict import Verdict
-from tests.unit.support.ending import Ending
+from tests.support.common.matchers import Ending
+from tests.support.invariants.drill_evidence import (
+    BEGAN,
+    good,
+    lost,
+    put,
+    seen,
+    series,
+    site,
+    with_series,
+)
 
 from . import test_never_down as never
 from . import test_reservations_kept as reserved
 from . import test_virtual_addresses as virtual
-from .site import BEGAN, good, lost, put, seen, series, site, with_series
 from .test_every_invariant_can_fail import maas_drill
 
 

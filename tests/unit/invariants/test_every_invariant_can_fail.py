@@ -41,7 +41,16 @@ from blackstart.model.observed import unknown_record
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.file_invariants import FilesRestored
 from blackstart.rehearsal.invariants import CopiesCameBack, CopiesCutOff, CopiesWell
-from tests.unit.checks.losing import blinded, lessened
+from tests.support.checks.missing_facts import blinded, lessened
+from tests.support.invariants.drill_evidence import (
+    BEGAN,
+    good,
+    put,
+    seen,
+    series,
+    site,
+    with_series,
+)
 
 from . import test_addresses_stable as addresses
 from . import test_boot_order_as_predicted as order
@@ -59,7 +68,6 @@ from . import test_nothing_else_changed as changed
 from . import test_reservations_kept as reserved
 from . import test_services_answer as services
 from . import test_virtual_addresses as virtual
-from .site import BEGAN, good, put, seen, series, site, with_series
 
 FAIL, PASS, UNPROVEN = Verdict.FAIL, Verdict.PASS, Verdict.UNPROVEN
 

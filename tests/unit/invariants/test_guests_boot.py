@@ -12,8 +12,16 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.model.differences import compare, unexpected_differences
 from blackstart.model.samples import Sample, Series
 from blackstart.model.verdict import Verdict
-
-from .site import BEGAN, ENDED, good, lost, put, seen, series, with_series
+from tests.support.invariants.drill_evidence import (
+    BEGAN,
+    ENDED,
+    good,
+    lost,
+    put,
+    seen,
+    series,
+    with_series,
+)
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 

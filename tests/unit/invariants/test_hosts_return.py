@@ -7,8 +7,7 @@ import pytest
 from blackstart.invariants import hosts_without_guests_boot
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import good, lost, put, seen, series, site
+from tests.support.invariants.drill_evidence import good, lost, put, seen, series, site
 
 PLAIN = site(
     **{key: {} for key in ("guests", "compose", "services", "mounts", "certificates")},

@@ -28,8 +28,19 @@ from blackstart.invariants.base import DrillEvidence, Invariant
 from blackstart.model.facts import Observed, ProxmoxClusterFacts
 from blackstart.model.samples import Series
 from blackstart.model.verdict import Verdict
-
-from .site import MACS, MEDIA, WEB, When, good, lost, put, seen, series, site, with_series
+from tests.support.invariants.drill_evidence import (
+    MACS,
+    MEDIA,
+    WEB,
+    When,
+    good,
+    lost,
+    put,
+    seen,
+    series,
+    site,
+    with_series,
+)
 
 INVARIANTS: tuple[Invariant, ...] = (
     guests_boot(),

@@ -9,9 +9,17 @@ import pytest
 from blackstart.invariants import mounts_answer
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import MEDIA as WELL
-from .site import When, good, lost, put, seen, series, site, with_series
+from tests.support.invariants.drill_evidence import MEDIA as WELL
+from tests.support.invariants.drill_evidence import (
+    When,
+    good,
+    lost,
+    put,
+    seen,
+    series,
+    site,
+    with_series,
+)
 
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN
 MEDIA = "mount/media"

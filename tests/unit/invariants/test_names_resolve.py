@@ -7,8 +7,7 @@ import pytest
 from blackstart.invariants import names_resolve
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import good, lost, put, seen, series, site, with_series
+from tests.support.invariants.drill_evidence import good, lost, put, seen, series, site, with_series
 
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN
 BOX, WWW = "names.ns/box.lab.test", "names.ns/www.lab.test"

@@ -14,8 +14,7 @@ from blackstart.invariants.never_down import (
 )
 from blackstart.model.samples import Sample, Series
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import BEGAN, ENDED, good, series, site
+from tests.support.invariants.drill_evidence import BEGAN, ENDED, good, series, site
 
 MEMBERS = ("guest/box", "guest/far")
 GROUPS = {"pair": {"any_of": MEMBERS, "grace": "5s"}}

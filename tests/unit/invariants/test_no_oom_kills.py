@@ -9,9 +9,8 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.invariants.no_oom_kills import no_oom_kills
 from blackstart.model.oom import killed_guest
 from blackstart.model.verdict import Judgement, Verdict
+from tests.support.invariants.drill_evidence import document, good, lost, put, seen, site
 from tests.unit.collect.local import LocalRunner, tool
-
-from .site import document, good, lost, put, seen, site
 
 KILL = (
     "[  93.412] a1 kernel: oom-kill:constraint=CONSTRAINT_NONE,nodemask=(null),cpuset=/,"

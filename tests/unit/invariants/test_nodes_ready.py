@@ -13,8 +13,7 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.model.differences import compare, describe_uncompared_facts
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import When, good, lost, seen, site
+from tests.support.invariants.drill_evidence import When, good, lost, seen, site
 
 FAIL, UNPROVEN, PASS = Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS
 INVENTORY = site(k3s={"servers": ["box", "far"], "token": "env:T", "ca": "file:/etc/ca.pem"})

@@ -11,8 +11,7 @@ import pytest
 from blackstart.invariants import nothing_else_changed
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import WEB, good, lost, put, seen, site
+from tests.support.invariants.drill_evidence import WEB, good, lost, put, seen, site
 
 TODAY = date(2026, 6, 15)
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN

@@ -16,9 +16,8 @@ from blackstart.invariants.recovering import (
     measure_recovery,
 )
 from blackstart.model.samples import Sample, Series
-from tests.unit.support.ending import Ending
-
-from .site import good, series, site, with_series
+from tests.support.common.matchers import Ending
+from tests.support.invariants.drill_evidence import good, series, site, with_series
 
 
 def sampled(pattern, latency_s=0.0):

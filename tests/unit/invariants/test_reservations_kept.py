@@ -13,8 +13,7 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
 from blackstart.model.differences import compare
 from blackstart.model.observed import unknown_record
-
-from .site import ADDRESSES, MACS, good, seen, site
+from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, seen, site
 
 MAAS = {"url": "https://192.0.2.12/MAAS", "key": "env:KEY", "host": "a2"}
 CONFIGURED = HostEntry(name="box-eth0", mac=MACS["box"], addresses=(ADDRESSES["box"],), line=7)

@@ -15,9 +15,9 @@ from blackstart.model.observed import unknown_fact
 from blackstart.model.questions import ROW_INVARIANTS, repeats_comparison
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import worst
-from tests.unit.hoststate.guests.records import node, vm
+from tests.support.invariants.drill_evidence import good
+from tests.support.states.hypervisor_states import node, vm
 from tests.unit.hoststate.states import LISTENER, address, answer, nginx, state
-from tests.unit.invariants.site import good
 
 FOUR = (guests_boot("a1"), names_resolve(), containers_run(), addresses_stable())
 BARE = Inventory.model_validate(

@@ -7,8 +7,7 @@ import pytest
 from blackstart.invariants import services_answer
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
-
-from .site import good, series, site, with_series
+from tests.support.invariants.drill_evidence import good, series, site, with_series
 
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN
 SHOP = "service/shop"

@@ -16,8 +16,7 @@ from blackstart.invariants import (
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.model.virtual_addresses import without_virtual
-
-from .site import ADDRESSES, MACS, good, lost, put, seen, site
+from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, lost, put, seen, site
 
 FAIL, PASS, UNPROVEN = Verdict.FAIL, Verdict.PASS, Verdict.UNPROVEN
 VIP = "192.0.2.200"

@@ -18,8 +18,8 @@ from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.inventory import load, parse
 from blackstart.model import fault_table
 from blackstart.model.inventory import Inventory
+from tests.support.common.text_strategies import CHARACTERS
 from tests.support.paths import ROOT
-from tests.unit.support.any_text import CHARACTERS
 
 HERE = ROOT / "tests/unit/inventories"
 RIGHT = (HERE / "right.yaml").read_text()

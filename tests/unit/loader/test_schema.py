@@ -14,8 +14,8 @@ from ruamel.yaml import YAML
 from blackstart.cli.inventory import inventory
 from blackstart.loader.inventory import load
 from blackstart.loader.schema import json_schema
+from tests.support.docs.reference import inventory_page
 from tests.support.paths import ROOT
-from tests.unit.docs.reference import inventory_page
 
 SHIPPED = sorted([*ROOT.glob("inventory/*.yaml"), *ROOT.glob("tests/unit/inventories/*.yaml")])
 

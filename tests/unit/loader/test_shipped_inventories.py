@@ -6,8 +6,8 @@ from blackstart.loader.inventory import load, parse
 from blackstart.rack.network import BRIDGE
 from blackstart.rack.seed import hypervisor
 from blackstart.rack.topology import PVE
-from tests.shipped import RACK
 from tests.support.paths import ROOT
+from tests.support.sites.rack_inventory import RACK
 
 
 class TestTheRacksInventory:

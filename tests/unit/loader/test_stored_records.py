@@ -21,8 +21,8 @@ from blackstart.reports.findings import book
 from blackstart.reports.history.verifications import read_log, read_result
 from blackstart.upgrades.store import load_state, save_state
 from blackstart.verification.memory import read_memory, update_memory
+from tests.support.copies import twin_states
 from tests.support.paths import ROOT
-from tests.unit.twin import states
 from tests.unit.verification.test_evidence import accept, failure, recorded, run
 
 REAL_SITE = ROOT.parent / "shared/released/776cf72b"
@@ -102,9 +102,9 @@ def test_released_file_is_rewritten_in_the_new_format_with_its_content(
 
 
 def test_released_host_state_shows_a_loss_but_raises_no_false_alarm(released):
-    broken = states.snapshot(units=states.UNITS | {"cron.service": states.FAILED})
+    broken = twin_states.snapshot(units=twin_states.UNITS | {"cron.service": twin_states.FAILED})
     for state in (read_memory(MEMORY).latest.state, load_state(BEFORE_UPGRADE).state):
-        assert assess("nas", state, states.snapshot(boot_id="new")).results() == []
+        assert assess("nas", state, twin_states.snapshot(boot_id="new")).results() == []
         assert [result.item for result in assess("nas", state, broken).results()] == [
             "cron.service"
         ]
@@ -117,7 +117,7 @@ def test_released_finding_gets_its_origin_path_and_services(released):
 
 
 def test_watch_repeats_a_twin_after_a_change_only_while_the_record_has_its_failure(released):
-    twins, inventory = read_watch(WATCH).twins, states.baseline().inventory
+    twins, inventory = read_watch(WATCH).twins, twin_states.baseline().inventory
     changed = {"nas": SimpleNamespace(is_complete=True, digest="other")}
     due = partial(hosts_due_for_twin, "weekly", inventory, twins, changed, twins["nas"].booted)
     assert [*due(book=book.read(FINDINGS))] == ["nas"]

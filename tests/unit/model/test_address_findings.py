@@ -11,8 +11,8 @@ from blackstart.model.dhcp_facts import AddressRange, FailoverState
 from blackstart.model.facts import SiteFacts
 from blackstart.model.maas_facts import DynamicRange, RackController, Subnet
 from blackstart.model.verdict import Verdict
-from tests.unit.invariants.site import lost, seen
-from tests.unit.model.guest_addresses import (
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.guest_addresses import (
     BOX,
     BOX_AT,
     CONF,

@@ -7,9 +7,9 @@ from blackstart.clusters.merge import locate
 from blackstart.hoststate.machines import completed_network, site_map
 from blackstart.model.address_map import address_map, interface_entries
 from blackstart.model.cluster import Health
+from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, RESOLVER, two_nodes, with_pihole
+from tests.support.states.hypervisor_states import BOOTED, node, vm
 from tests.unit.clusters.building import cluster, member
-from tests.unit.hoststate.guests.records import BOOTED, node, vm
-from tests.unit.model.appliance import ADDRESS, MAC, NEIGHBOUR, RESOLVER, two_nodes, with_pihole
 
 OTHER_MAC = "02:42:c0:00:02:35"
 OTHER = NEIGHBOUR.replace(MAC, OTHER_MAC)

@@ -17,9 +17,9 @@ from blackstart.model.facts import GuestFacts, SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import DynamicRange
 from blackstart.model.observed import unknown_record
-from tests.unit.drivers.dhcpd_files import needs_recorded, recorded
-from tests.unit.invariants.site import seen
-from tests.unit.model.guest_addresses import MAAS, maas, reservation
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.guest_addresses import MAAS, maas, reservation
+from tests.support.vendors.dhcpd_files import needs_recorded, recorded
 
 pytestmark = needs_recorded
 RESERVED = ("bc:24:11:3b:7a:a7", "198.51.100.30")

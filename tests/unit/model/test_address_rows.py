@@ -9,8 +9,8 @@ import pytest
 from blackstart.model.address_book import Cell, Row
 from blackstart.model.address_rows import guest_address_book_row
 from blackstart.model.facts import SiteFacts
-from tests.unit.invariants.site import lost, seen
-from tests.unit.model.guest_addresses import (
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.guest_addresses import (
     BOX,
     BOX_AT,
     FAR,
@@ -27,7 +27,7 @@ from tests.unit.model.guest_addresses import (
     reservation,
     with_guest,
 )
-from tests.unit.model.maas_site import BOX as NODE
+from tests.support.sites.maas_site import BOX as NODE
 
 MACHINE = NODE.model_copy(update={"hostname": "machine", "fqdn": "machine.lab.test"})
 

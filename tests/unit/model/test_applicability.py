@@ -12,8 +12,8 @@ from blackstart.model.finding import decide
 from blackstart.model.inventory import Inventory, NotApplicable
 from blackstart.model.verdict import Verdict
 from blackstart.reports.verify import Report, lines
+from tests.support.invariants.drill_evidence import document, site
 from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, TODAY, finding
-from tests.unit.invariants.site import document, site
 
 CHECK = "clock_is_in_sync"
 

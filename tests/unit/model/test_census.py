@@ -30,11 +30,11 @@ from blackstart.model.differences import compare
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.simulation.world import World
-from tests.looks.looking import shown
-from tests.machine import incus_answers, libvirt_answers
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.sites.loading import Runner
+from tests.support.checks.look_files import shown
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
+from tests.support.sites.site_loader import Runner
+from tests.support.vendors import incus_recordings, libvirt_recordings
 
 QEMU = "qemu:///system"
 MAC = "bc:24:11:00:00:01"
@@ -61,7 +61,7 @@ def test_guest_discovery_finds_libvirt_domains_on_a_node_that_declares_no_api(
     monkeypatch, tmp_path, role
 ):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "role": role}})
-    runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
+    runner = libvirt_recordings.recorded(tmp_path, libvirt_recordings.VERSIONS[0])
     whole = with_census_additions(inventory, census_of(monkeypatch, runner, inventory, QEMU))
     assert (whole.nodes["kvm1"].api, whole.nodes["kvm1"].role) == ("libvirt", "hypervisor")
     assert {"web", "held", "fleeting"} <= whole.guests.keys()
@@ -71,16 +71,16 @@ def test_guest_discovery_finds_libvirt_domains_on_a_node_that_declares_no_api(
 def test_guest_discovery_adds_only_the_incus_instance_missing_from_the_inventory(
     monkeypatch, tmp_path
 ):
-    inventory = incus_answers.declared()
-    census = census_of(monkeypatch, incus_answers.recorded(tmp_path), inventory, "incus")
+    inventory = incus_recordings.declared()
+    census = census_of(monkeypatch, incus_recordings.recorded(tmp_path), inventory, "incus")
     assert undeclared_keys(with_census_additions(inventory, census)) == {
-        "manual": f"{incus_answers.NODE}/manual"
+        "manual": f"{incus_recordings.NODE}/manual"
     }
 
 
 def test_guest_discovery_warns_of_unchecked_libvirt_guests_on_an_incus_node(monkeypatch, tmp_path):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "api": "incus"}})
-    runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
+    runner = libvirt_recordings.recorded(tmp_path, libvirt_recordings.VERSIONS[0])
     problems = [
         it.problem for it in census_of(monkeypatch, runner, inventory, QEMU).gaps_of("kvm1")
     ]

@@ -4,8 +4,8 @@ import pytest
 
 from blackstart.model.consents import RULES, could_consent
 from blackstart.model.inventory import NfsMount, Node
-from tests.simulation.inventories import small_site
-from tests.unit.support.ending import Ending
+from tests.support.common.matchers import Ending
+from tests.support.sites.inventories import small_site
 
 SHARE = {"host": "a", "server": "a"}
 SMB_SHARE = SHARE | {"protocol": "smb"}

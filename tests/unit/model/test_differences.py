@@ -18,7 +18,7 @@ from blackstart.model.differences import (
 )
 from blackstart.model.facts import Mount
 from blackstart.model.inventory import Tolerance
-from tests.unit.invariants.site import good, lost, put, seen, site
+from tests.support.invariants.drill_evidence import good, lost, put, seen, site
 
 TODAY = date(2026, 6, 15)
 

@@ -10,8 +10,8 @@ from blackstart.model.differences import compare, describe_uncompared_facts, une
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Tolerance
 from blackstart.model.maas_facts import MaasFacts, MaasVersion
-from tests.unit.invariants.site import good, lost, seen, site
-from tests.unit.model.maas_site import BOX, IMAGE, LAN, RECORD, WELL, rack
+from tests.support.invariants.drill_evidence import good, lost, seen, site
+from tests.support.sites.maas_site import BOX, IMAGE, LAN, RECORD, WELL, rack
 from tests.unit.model.test_differences import TODAY
 
 CHANGES: list[tuple[str, Any, str, str]] = [

@@ -5,7 +5,7 @@ import pytest
 from blackstart.model.finding import CAME_BACK, LEFT_STOPPED, Breaks, Finding, Severity
 from blackstart.model.guest_findings import reconcile_guest_findings
 from blackstart.model.verdict import Verdict
-from tests.unit.checks.proxmox_cases import site
+from tests.support.checks.proxmox_cases import site
 
 
 def finding(check, target, verdict=Verdict.FAIL, **fields):

@@ -8,8 +8,8 @@ from blackstart.checking import longest_lease_s
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.errors import Malformed, Unproven
 from blackstart.model.facts import SiteFacts
-from tests.unit.invariants.site import good, lost, seen
-from tests.unit.model.guest_addresses import dhcp
+from tests.support.invariants.drill_evidence import good, lost, seen
+from tests.support.sites.guest_addresses import dhcp
 
 SUBNET = "subnet 192.0.2.0 netmask 255.255.255.0 {{ {inner} }}"
 

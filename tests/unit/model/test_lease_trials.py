@@ -18,9 +18,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.safety.halt import halt
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import CASES, promises
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import CASES, promises
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
 
 ALLOWED, FORBIDDEN = "dhcp-lease-renewed", "dhcp-restart"
 """Cases whose inventories allow leases to be tried, and forbid it."""

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.model.maas_facts import DnsRecord
 from blackstart.model.maas_names import is_generated_by_maas, is_in_maas_zone
-from tests.unit.model.maas_site import RECORD
+from tests.support.sites.maas_site import RECORD
 
 OWN = (
     ("www.lab.test", "CNAME", "box"),

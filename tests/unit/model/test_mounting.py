@@ -9,7 +9,7 @@ from blackstart.model.host_boot import FstabLine, Kernels
 from blackstart.model.host_storage import MountedFilesystem
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.vlans import format_vlan_ranges, parse_vlans
-from tests.unit.checks.host_boots import well
+from tests.support.checks.host_boots import well
 
 
 def entry(spec: str, fstype: str = "nfs", *options: str) -> FstabLine:

@@ -14,8 +14,8 @@ from blackstart.model.deadman import DeadMan
 from blackstart.safety.deadman import Renewal
 from blackstart.simulation.drivers import SimulatedGuests
 from blackstart.simulation.world import Lies, SimulatedClock, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 class Answers:

@@ -26,7 +26,7 @@ from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.shipped import resolve_shipped
 from tests.support.paths import ROOT
-from tests.unit.reports.drill_directory import WALL, Story, make, nginx_back
+from tests.support.reports.drill_directory import WALL, Story, make, nginx_back
 
 TODAY = date(2026, 3, 1)
 DOCS = ROOT / "docs"

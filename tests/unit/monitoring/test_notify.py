@@ -23,8 +23,8 @@ from blackstart.reports.findings.book import Book, findings_file, update_under_l
 from blackstart.runtime.redaction import register_secret
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.safety.afterwards import TOLD
-from tests.receiver import Receiver
-from tests.unit.reports.drill_directory import REBOOT_OF_PVE1, Story, make
+from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
+from tests.support.servers.notification_receiver import Receiver
 
 NEVER = 1e9
 # Apprise loads all of its services, and one imports a module that Python is about to drop.

@@ -38,7 +38,7 @@ from blackstart.reports.findings.deficiency import UNDECLARED, run_of_verify
 from blackstart.safety.place import machine_directory
 from blackstart.verification.evidence import Evidence
 from blackstart.verification.record import SiteRecord
-from tests.receiver import Receiver
+from tests.support.servers.notification_receiver import Receiver
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.unit.monitors.scripted import Stack, Target
+from tests.support.vendors.monitor_responses import Stack, Target
 
 
 @pytest.fixture

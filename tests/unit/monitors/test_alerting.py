@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart import alert_fires
-from tests.unit.monitors.scripted import Rule, Target
+from tests.support.vendors.monitor_responses import Rule, Target
 
 ATTEMPTS = "alertmanager_notifications_total"
 REQUESTS = "alertmanager_notification_requests_total"

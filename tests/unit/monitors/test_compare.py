@@ -5,7 +5,7 @@ from math import inf
 import pytest
 
 from blackstart.monitors.compare import HostLoss, works_now
-from tests.unit.monitors.scripted import Rule, Target
+from tests.support.vendors.monitor_responses import Rule, Target
 
 LOGIN, FOREVER = "login http://app:8100/pages", [(5, inf)]
 STALE = "time() - exported_at > 60"

@@ -11,9 +11,9 @@ from blackstart.monitors.model import Server
 from blackstart.monitors.probe.main import schedule
 from blackstart.monitors.reader import MonitorReader
 from blackstart.runtime.redaction import mask
-from tests.unit.monitors.scripted import Target
-from tests.unit.monitors.servers import APP, inventory_with, web_server
-from tests.unit.probes.servers import certificate
+from tests.support.servers.loopback import certificate
+from tests.support.servers.monitor_servers import APP, inventory_with, web_server
+from tests.support.vendors.monitor_responses import Target
 
 
 def reader_of(address, kind="prometheus", compare=None, **keys):

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from blackstart.plugin.display import Display
-from tests.unit.twin.parts import wait_until
+from tests.support.copies.twin_host import wait_until
 
 
 def test_log_gets_the_current_step_after_a_silence(tmp_path, monkeypatch):

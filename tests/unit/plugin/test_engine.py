@@ -27,7 +27,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
 from blackstart.plugin import census, engine
 from tests.support.paths import ROOT
-from tests.unit.drivers import sshd
+from tests.support.servers import sshd
 
 HOSTS_OF_SITE = {"box": "127.0.0.1", "store": "127.0.0.2", "router": "127.0.0.3"}
 BOUND_S = 120.0

@@ -17,10 +17,10 @@ from blackstart.plugin import known_state
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.inventories import small_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.inventories import small_site
+from tests.support.verify.scripted_host import finding
 from tests.unit.plugin.test_plugin import run
-from tests.unit.verification.home import finding
 
 
 @pytest.mark.parametrize(

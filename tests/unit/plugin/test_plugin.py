@@ -13,13 +13,13 @@ import pytest
 from blackstart.faults.own import custom_fault
 from blackstart.model import fault_table
 from blackstart.safety.terms import unused_path
-from tests.simulation.inventories import small_site
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
-from tests.unit.support import inner
+from tests.support.sites.inventories import small_site
 
 CONFTEST = """
 import pytest
-from tests.simulation.site import site_of
+from tests.support.sites.simulated import site_of
 from blackstart.simulation.world import Lies, World
 
 @pytest.fixture(scope="session")
@@ -63,7 +63,7 @@ def run(
     *args: str,
     lies: str = "",
     inventory: str | None = None,
-    start: Callable[..., pytest.RunResult] = inner.run,
+    start: Callable[..., pytest.RunResult] = inline_pytest.run,
 ) -> pytest.RunResult:
     pytester.makefile(".yaml", lab=inventory or inventory_text())
     pytester.makeconftest(CONFTEST.format(lies=lies))
@@ -73,7 +73,7 @@ def run(
 
 
 def test_good_is_0_on_every_willing_node(pytester: pytest.Pytester) -> None:
-    result = run(pytester, "--arm", "lab", start=inner.run_apart)
+    result = run(pytester, "--arm", "lab", start=inline_pytest.run_apart)
     result.assert_outcomes(passed=4)
     assert result.ret == 0
     assert len(list(pytester.path.glob("reports/drills/*/summary.json"))) == 4
@@ -200,7 +200,7 @@ def test_a_guard_is_waived_by_name_with_a_reason_in_the_journal(pytester: pytest
 
 @pytest.mark.parametrize("given", ["quorum", "quorum=", "nonsense=because", "armed=because"])
 def test_a_waiver_that_cannot_be_is_2(pytester: pytest.Pytester, given: str) -> None:
-    result = run(pytester, "--arm", "lab", "--waive", given, start=inner.run_forked)
+    result = run(pytester, "--arm", "lab", "--waive", given, start=inline_pytest.run_forked)
     assert result.ret == 2
     result.stderr.fnmatch_lines([f"*guard '{given.partition('=')[0]}'*"])
 
@@ -222,7 +222,9 @@ def test_reboot(drill, node):
         drill.recovers(guests_boot(node))
 """
     )
-    result = run(pytester, "--arm", "lab", "test_signal.py", "-k", "a1", start=inner.run_forked)
+    result = run(
+        pytester, "--arm", "lab", "test_signal.py", "-k", "a1", start=inline_pytest.run_forked
+    )
     assert result.ret == 2  # pytest's own for an interrupted run
     (journal,) = pytester.path.glob("reports/drills/*/journal.jsonl")
     steps = journal.read_text()
@@ -234,7 +236,7 @@ def test_reboot(drill, node):
 def test_a_drill_bounds_itself(pytester: pytest.Pytester) -> None:
     """Whoever bounds all tests must not leave a fault half way: budgets are minutes long."""
     words = ("--arm", "lab", "-k", "reboot and a1", "--timeout", "0.1")
-    result = run(pytester, *words, start=inner.run_forked)
+    result = run(pytester, *words, start=inline_pytest.run_forked)
     assert result.ret == 0
 
 
@@ -257,7 +259,7 @@ def test_a_reference_to_nothing_is_2(pytester: pytest.Pytester) -> None:
             json.loads(inventory_text()) | {"ssh": {"key": f"file:{pytester.path}/key"}}
         ),
     )
-    result = inner.run(pytester, "--inventory", "lab.yaml", "-k", "a1")
+    result = inline_pytest.run(pytester, "--inventory", "lab.yaml", "-k", "a1")
     assert result.ret == 2
     result.stdout.fnmatch_lines(["*key; create the file, or correct the path"])
 
@@ -292,7 +294,7 @@ def test_looks(facts): ...
 
 def reported(pytester: pytest.Pytester, body: str) -> pytest.RunResult:
     pytester.makepyfile(test_reported=REPORTED.format(body=body))
-    return run(pytester, "test_reported.py", start=inner.run_forked)
+    return run(pytester, "test_reported.py", start=inline_pytest.run_forked)
 
 
 def test_our_own_errors_need_no_source_to_be_told(pytester: pytest.Pytester) -> None:
@@ -382,14 +384,14 @@ def test_a_drill_that_takes_a_controller_is_left_out_where_there_is_none(
 
 
 def test_a_bad_inventory_is_2_with_file_and_line(pytester: pytest.Pytester) -> None:
-    result = run(pytester, inventory="site: lab\nnonsense: 1\n", start=inner.run_forked)
+    result = run(pytester, inventory="site: lab\nnonsense: 1\n", start=inline_pytest.run_forked)
     assert result.ret == 2
     result.stderr.fnmatch_lines(["*lab.yaml:2: *"])
 
 
 def test_scenarios_without_an_inventory_are_2(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(test_scenarios=SCENARIO)
-    result = inner.run(pytester)
+    result = inline_pytest.run(pytester)
     assert result.ret == 2
     assert "--inventory" in result.stdout.str() + result.stderr.str()
 

@@ -14,9 +14,9 @@ from blackstart.errors import TimedOut, Unproven
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.plugin import looking as pytest_facts
 from blackstart.simulation.world import Lies, World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.unit.checks import proxmox_site as well
+from tests.support.sites import proxmox_site as well
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 WITHOUT_PROXMOX = {"proxmox": None, "nodes": {}, "guests": {}}
 

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.plugin.service_source import RealServices
+from tests.support.common import inline_pytest
 from tests.unit.services.stock_host import Runner, stock_host
-from tests.unit.support import inner
 
 from .test_plugin import inventory_text
 
@@ -40,7 +40,7 @@ def run(pytester: pytest.Pytester, *words: str, **consents: dict[str, object]) -
         document["nodes"][host]["may_break"] = {"service-restart": {"until": "2099-12-31", **keys}}
     pytester.makefile(".yaml", lab=json.dumps(document))
     pytester.makepyfile(test_it=SCENARIO)
-    return inner.run(pytester, "--inventory", "lab.yaml", *words)
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", *words)
 
 
 def collected(result: pytest.RunResult) -> list[str]:

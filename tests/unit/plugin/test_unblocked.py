@@ -12,8 +12,8 @@ from blackstart.drill.observers import Progress
 from blackstart.plugin.unblocked import Unblocked
 from blackstart.safety.halt import halt
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 class Terminal:

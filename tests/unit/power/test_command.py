@@ -31,13 +31,13 @@ from blackstart.monitoring import publish as monitoring
 from blackstart.power.picture import Axis, render_svg_file
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
-from tests.unit.checks.calling import CHECKS, checks_in
-from tests.unit.checks.host_boots import well
+from tests.support.checks.check_runner import CHECKS, checks_in
+from tests.support.checks.host_boots import well
+from tests.support.common import inline_pytest
+from tests.support.sites import power_sites as sites
+from tests.support.sites.power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
 from tests.unit.cli.test_verify import FEW
 from tests.unit.cli.test_verify import Home as Checkout
-from tests.unit.power import power_sites as sites
-from tests.unit.power.power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
-from tests.unit.support import inner
 
 OURS = checks_in("test_power_histories")
 ODD = "<script>alert('x')</script> $x$ & \x1b[31m"
@@ -77,7 +77,7 @@ class Site:
     def findings(self, *words: str) -> tuple[Finding, ...]:
         file = str(CHECKS / "test_power_histories.py")
         given = ("--inventory", "home.yaml", "--findings", "found.json", "--assert=plain")
-        inner.run(self.pytester, file, *given, *words)
+        inline_pytest.run(self.pytester, file, *given, *words)
         return FINDINGS.validate_json((self.path / "found.json").read_bytes())
 
     def pages(self) -> tuple[str, str]:
@@ -307,7 +307,7 @@ import pytest
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.model.facts import SiteFacts
 from blackstart.plugin import preconditions
-from tests.unit.power.power_sites import DEAD_WINDOW
+from tests.support.sites.power_sites import DEAD_WINDOW
 
 preconditions.find_problems = lambda *_: {}  # it would query the hosts
 

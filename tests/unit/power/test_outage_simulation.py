@@ -19,8 +19,8 @@ from blackstart.model.power_history import (
 from blackstart.power.play import play
 from blackstart.power.remedies import CAUSES, apply_edits
 from blackstart.power.topology import PowerSetup
-from tests.unit.power.sites import UNSEEN, machine, site, timer, ups
-from tests.unit.power.twelve import RECORDED, SLACK_S, differences, histories
+from tests.support.sites.power_setups import UNSEEN, machine, site, timer, ups
+from tests.support.vendors.nut_histories import RECORDED, SLACK_S, differences, histories
 
 History = tuple[PowerStep, ...]
 ALL = ("nas1", "pve1", "pve2")

@@ -19,7 +19,7 @@ from blackstart.power.outlook import calculate_outlook
 from blackstart.power.play import play
 from blackstart.power.remedies import apply_edits
 from blackstart.power.topology import PowerSetup
-from tests.unit.power.sites import UNSEEN, random_history, random_site, site, timer
+from tests.support.sites.power_setups import UNSEEN, random_history, random_site, site, timer
 
 DEAF = {"cycles_on_mains": False}
 

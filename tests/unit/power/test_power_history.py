@@ -22,10 +22,10 @@ from blackstart.model.practice_ups import Course
 from blackstart.power.faults import play_power_events
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, site_for
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import fault_of, site_for
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
+from tests.support.sites.simulated import site_of
 
 FAMILY = "power-history"
 

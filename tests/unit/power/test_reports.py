@@ -7,9 +7,9 @@ import pytest
 from blackstart.model.inventory import Inventory
 from blackstart.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.power.setup import build_power_setup
-from tests.looks.looking import powered
-from tests.unit.checks.check_cases import EVERY, verdict
-from tests.unit.invariants.site import seen
+from tests.support.checks.check_cases import EVERY, verdict
+from tests.support.checks.look_files import powered
+from tests.support.invariants.drill_evidence import seen
 
 UPSMON = "file /etc/nut/upsmon.conf +"
 

@@ -14,12 +14,12 @@ from blackstart.model.observed import Observed, unknown_record
 from blackstart.power.outlook import calculate_outlook
 from blackstart.power.setup import build_power_setup
 from blackstart.power.topology import PowerSetup
-from tests.looks.looking import powered
-from tests.looks.power import HOOK, PASSWORD
-from tests.unit.checks.calling import checks_in
-from tests.unit.checks.check_cases import EVERY, verdict
-from tests.unit.checks.host_boots import ask, but, well
-from tests.unit.invariants.site import document, seen, site
+from tests.support.checks.check_cases import EVERY, verdict
+from tests.support.checks.check_runner import checks_in
+from tests.support.checks.host_boots import ask, but, well
+from tests.support.checks.look_files import powered
+from tests.support.checks.look_power import HOOK, PASSWORD
+from tests.support.invariants.drill_evidence import document, seen, site
 
 UPSMON, NUT_CONF = "file /etc/nut/upsmon.conf +", "file /etc/nut/nut.conf +"
 PIPES = "PIPEFN /run/nut/upssched.pipe\nLOCKFN /run/nut/upssched.lock\n"

@@ -19,7 +19,7 @@ from blackstart.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.power.picture import render_svg_file
 from blackstart.power.setup import build_power_setup
 from tests.support.paths import ROOT
-from tests.unit.power.power_sites import HEALTHY, VALUES
+from tests.support.sites.power_sites import HEALTHY, VALUES
 
 UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
 RELEASED = ROOT / "tests/released/befa9636/reports/power/rack.json"

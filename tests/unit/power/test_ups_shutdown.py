@@ -21,10 +21,10 @@ from blackstart.safety.guards.witness import Witnessed
 from blackstart.safety.terms import Terms
 from blackstart.simulation.drivers import SimulatedPower, simulated_site
 from blackstart.simulation.world import Lies, World
-from tests.shipped import RACK
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.rack_inventory import RACK
+from tests.support.sites.simulated import site_of
 
 
 def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) -> Path:

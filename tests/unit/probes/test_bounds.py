@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from blackstart.probes.icmp import TICK_S, Bounds
-from tests.unit.probes.watching import VirtualLoop, VirtualTime
+from tests.support.common.timing import VirtualLoop, VirtualTime
 
 
 def test_each_request_times_out_at_its_own_deadline_unless_answered() -> None:

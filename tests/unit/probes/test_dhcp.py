@@ -14,7 +14,7 @@ from blackstart.errors import ProbeBroken
 from blackstart.probes import dhcp
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.dhcp import DhcpProbe
-from tests.unit.drivers.dhcp_server import Asked, answer, serving
+from tests.support.servers.dhcp_server import Asked, answer, serving
 
 SERVER = IPv4Address("192.0.2.53")
 

@@ -9,8 +9,8 @@ from blackstart.drivers.time import SystemClock
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.dns import DnsProbe
 from blackstart.probes.runner import ProbeRunner
-from tests.unit.probes.servers import LOOPBACK, DnsForwarder, DnsServer
-from tests.unit.probes.watching import until
+from tests.support.common.timing import until
+from tests.support.servers.loopback import LOOPBACK, DnsForwarder, DnsServer
 
 ZONE = {"app1.rack.test": ["10.77.0.80"], "web.rack.test": ["10.77.0.60", "10.77.0.61"]}
 

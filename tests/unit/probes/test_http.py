@@ -12,7 +12,7 @@ from blackstart.drivers.ssh.link import ForwardingRefused
 from blackstart.errors import ProbeBroken, UsageError
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.http import HttpProbe, create_tls_context
-from tests.unit.probes.servers import HttpServer, certificate
+from tests.support.servers.loopback import HttpServer, certificate
 
 
 def probe(

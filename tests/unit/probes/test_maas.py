@@ -9,7 +9,7 @@ import pytest
 from blackstart.errors import Rejected, Unreachable
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.maas import MaasRequest
-from tests.unit.model.maas_site import rack
+from tests.support.sites.maas_site import rack
 
 
 @pytest.mark.parametrize(

@@ -22,8 +22,8 @@ from blackstart.model.mount_answer import (
 from blackstart.probes import mount as module
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.mount import MountProbe
+from tests.support.common.timing import until
 from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
-from tests.unit.probes.watching import until
 
 
 def probe(runner: CommandRunner, path: str = "/mnt/vms", bound_s: int = 1) -> MountProbe:

@@ -16,8 +16,8 @@ from blackstart.probes.http import HttpProbe
 from blackstart.probes.icmp import IcmpProbe
 from blackstart.probes.mount import MountProbe
 from blackstart.probes.plan import probes_for
+from tests.support.servers.loopback import certificate
 from tests.unit.collect.local import ScriptedRunner
-from tests.unit.probes.servers import certificate
 
 
 def inventory(**changes: Any) -> Inventory:

@@ -25,8 +25,8 @@ from blackstart.model.samples import (
 from blackstart.probes.base import NotAsked, OnAnswer, ProbeResult
 from blackstart.probes.runner import ProbeRunner
 from blackstart.probes.tcp import TcpProbe
-from tests.unit.probes.servers import LOOPBACK, TcpServer
-from tests.unit.probes.watching import VirtualTime, until, watch
+from tests.support.common.timing import VirtualTime, until, watch
+from tests.support.servers.loopback import LOOPBACK, TcpServer
 
 CLOCK = SystemClock()
 

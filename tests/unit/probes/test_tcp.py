@@ -11,7 +11,7 @@ import pytest
 from blackstart.errors import ProbeBroken, UsageError
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.tcp import TcpProbe
-from tests.unit.probes.servers import LOOPBACK, TcpServer
+from tests.support.servers.loopback import LOOPBACK, TcpServer
 
 
 def probe(port: int, ssh_ports: frozenset[int] = frozenset()) -> TcpProbe:

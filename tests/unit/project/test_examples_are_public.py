@@ -8,8 +8,8 @@ import re
 import pytest
 
 from blackstart._compat.table import FIXTURES
+from tests.support.docs.public_api import HELPERS, MODULES, exported_names
 from tests.support.paths import ROOT
-from tests.unit.docs.public import HELPERS, MODULES, exported_names
 
 FOLDERS = ("checks", "scenarios", "blackstart/starter")
 PAGES = ("README.md", "docs/write.md")

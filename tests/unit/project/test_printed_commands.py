@@ -14,8 +14,8 @@ import click
 import pytest
 
 from blackstart.cli.main import COMMANDS, blackstart
-from tests.printed import CHANGES, HOLE, OWN, commands, texts, useless
-from tests.unit.checks.host_boots import but
+from tests.support.checks.host_boots import but
+from tests.support.common.printed_commands import CHANGES, HOLE, OWN, commands, texts, useless
 
 
 def given(*tools):

@@ -5,10 +5,9 @@ import subprocess
 import pytest
 
 from tests import preloaded, programs
-from tests.contract import maas_recorded, pve_schema
 from tests.skips import classify
 from tests.suites import ROOT
-from tests.unit.drivers import captures
+from tests.support.vendors import maas_recorded, pve_responses, pve_schema
 
 TESTS = """
 import pytest
@@ -47,7 +46,7 @@ def test_unexpected_skip_of_a_module_is_named_and_fails_on_request(tmp_path, opt
     assert "could not import 'absent'" in result.stdout
 
 
-@pytest.mark.parametrize("reason", [maas_recorded.ABSENT, pve_schema.ABSENT, captures.MISSING])
+@pytest.mark.parametrize("reason", [maas_recorded.ABSENT, pve_schema.ABSENT, pve_responses.MISSING])
 def test_missing_vendor_recordings_are_expected(reason):
     assert "recorded answers" in classify(reason)
 

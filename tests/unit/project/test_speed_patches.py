@@ -4,10 +4,10 @@ import re
 import sys
 
 from tests import speed_patches
-from tests.simulation.running import run, start
 from tests.suites import ROOT
+from tests.support.common.inline_pytest import UNUSED
+from tests.support.drills.command_line import run, start
 from tests.unit.plugin.test_pytest_private import private_uses
-from tests.unit.support.inner import UNUSED
 
 CONFTEST = """
 from tests.speed_patches import BriefReports

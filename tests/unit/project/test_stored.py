@@ -24,9 +24,9 @@ from blackstart.reports.drill.summary import Summary
 from blackstart.safety.open_faults import find_open_faults
 from blackstart.simulation.world import World
 from tests import preloaded
-from tests.simulation.copying import LiesOfCopies
-from tests.simulation.drilling import Harness
-from tests.simulation.families import copies, shared_site
+from tests.support.drills.fault_families import copies, shared_site
+from tests.support.drills.guest_copies import LiesOfCopies
+from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
 
 RELEASED = ROOT / "tests/released"

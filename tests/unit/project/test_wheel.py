@@ -13,7 +13,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from tests import wheel
+from tests.support.common import wheel
 from tests.support.paths import ROOT
 from tests.unit.plugin.test_plugin import inventory_text
 
@@ -22,7 +22,7 @@ import sys
 import pytest
 sys.path.append({str(ROOT)!r})  # last: blackstart is that of the wheel
 sys.modules.setdefault("matplotlib", None)  # pictures have tests of their own, and take seconds
-from tests.simulation.site import site_of
+from tests.support.sites.simulated import site_of
 from blackstart.simulation.world import Lies, World
 
 @pytest.fixture(scope="session")

@@ -19,7 +19,7 @@ from blackstart.rack import pki
 from blackstart.rack.power import PowerState, RestorePolicy
 from blackstart.rack.redfish import USER, make_bmc_app
 from blackstart.rack.topology import Topology
-from tests.unit.rack.small import SMALL
+from tests.support.rack.small_topology import SMALL
 
 PASSWORD = "correct horse"
 SYSTEM = "/redfish/v1/Systems/one"

@@ -24,10 +24,10 @@ from blackstart.reports.drill import terminal
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.simulation.world import World
-from tests.simulation.copying import LiesOfCopies
-from tests.simulation.drilling import Harness
-from tests.simulation.families import copies, shared_site
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import copies, shared_site
+from tests.support.drills.guest_copies import LiesOfCopies
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
 
 DAY_S = 86400
 OWNER = {"owner": "app.service"}

@@ -21,8 +21,10 @@ from blackstart.model.proxmox_facts import ClusterVotes, ProxmoxFacts
 from blackstart.rehearsal.model import ArchivedGuest, RehearsalPlan
 from blackstart.runtime.shipped import resolve_test_argument
 from blackstart.upgrades.model import Package, Upgrade
-from tests.unit.checks.proxmox_cases import saved
-from tests.unit.checks.proxmox_site import (
+from tests.support.checks.proxmox_cases import saved
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.sites.proxmox_site import (
     BACKUPS,
     DAY_S,
     NOW,
@@ -32,8 +34,6 @@ from tests.unit.checks.proxmox_site import (
     hypervisor,
     readiness,
 )
-from tests.unit.invariants.site import lost, seen
-from tests.unit.support import inner
 
 CONFIG = {"memory": "2048", "scsi0": "local:1/x.raw,size=8G", "hostpci0": "mapping=gpu"}
 HELD = ArchivedGuest(config=CONFIG, drives=("scsi0",))
@@ -275,7 +275,7 @@ class TestArmed:
         (words,) = drilled
         scenario, option = words["pytest_args"]
         assert (words["arm"], words["inventory_file"]) == ("home", "lab.yaml")
-        result = inner.run(pytester, scenario, str(option), "--collect-only", "-q")
+        result = inline_pytest.run(pytester, scenario, str(option), "--collect-only", "-q")
         assert [line for line in result.outlines if "test_restore[" in line] != []
 
     @pytest.mark.usefixtures("drilled")
@@ -295,7 +295,9 @@ class TestArmed:
         typed("box", plan=("--arm", "home"))
         scenario, option = drilled[0]["pytest_args"]
         plan = Path(option.partition("=")[2]).rename("rehearsal-1.json")
-        assert inner.run(pytester, scenario, f"--rehearsal={plan}", "--collect-only").ret == 0
+        assert (
+            inline_pytest.run(pytester, scenario, f"--rehearsal={plan}", "--collect-only").ret == 0
+        )
         assert not plan.exists()
 
     def test_concurrent_restore_tests_use_separate_plan_files(
@@ -311,7 +313,7 @@ class TestArmed:
     ) -> None:
         typed("--lost", "a1", plan=("--arm", "home"), rehearse={"share": 0.9})
         ((scenario, option),) = (words["pytest_args"] for words in drilled)
-        result = inner.run(pytester, scenario, str(option), "--collect-only", "-q")
+        result = inline_pytest.run(pytester, scenario, str(option), "--collect-only", "-q")
         assert [line for line in result.outlines if "test_node_lost[a1-1]" in line] != []
 
     def test_raw_lxc_mount_entries_are_removed_from_a_test_restored_container(
@@ -327,7 +329,9 @@ class TestArmed:
     def test_restore_scenario_is_skipped_when_run_directly_without_a_plan_file(
         self, pytester: pytest.Pytester
     ) -> None:
-        result = inner.run(pytester, resolve_test_argument("scenarios/test_restore.py"), "-rs")
+        result = inline_pytest.run(
+            pytester, resolve_test_argument("scenarios/test_restore.py"), "-rs"
+        )
         result.assert_outcomes(skipped=1)
         result.stdout.fnmatch_lines(["*runs only as part of `blackstart rehearse`*"])
 

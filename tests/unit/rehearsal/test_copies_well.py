@@ -27,8 +27,8 @@ from blackstart.rehearsal.copy_inspection import (
 )
 from blackstart.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
 from blackstart.rehearsal.model import RestoreBatch
-from tests.simulation.families import copies
-from tests.unit.invariants.site import good, put, seen
+from tests.support.drills.fault_families import copies
+from tests.support.invariants.drill_evidence import good, put, seen
 
 TURN = RestoreBatch(host="a1", copies=copies("box"))
 

@@ -16,7 +16,7 @@ from blackstart.rehearsal.copy_facts import NO_AGENT
 from blackstart.rehearsal.copy_inspection import RestoredGuestMonitor, console_command
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import ArchivedGuest, RestoreBatch
-from tests.simulation.families import copies
+from tests.support.drills.fault_families import copies
 from tests.unit.faults.scripted import scripted
 
 

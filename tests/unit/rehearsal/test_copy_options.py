@@ -11,9 +11,9 @@ from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import RestoreBatch
 from blackstart.rehearsal.steps import StartCopy
 from blackstart.rehearsal.undo import CopyTool
-from tests.simulation.families import copies
+from tests.support.copies.archives import archived_guest
+from tests.support.drills.fault_families import copies
 from tests.unit.faults.scripted import scripted
-from tests.unit.rehearsal.archives import archived_guest
 from tests.unit.rehearsal.test_copies import BRIDGE, MARK, START, Node
 
 DISK = {

@@ -11,7 +11,7 @@ from blackstart.model.own_restores import OwnRestore
 from blackstart.model.verdict import Judgement
 from blackstart.rehearsal.file_invariants import files_restored
 from blackstart.rehearsal.file_steps import RestoredFiles
-from tests.unit.invariants.site import good, lost, seen
+from tests.support.invariants.drill_evidence import good, lost, seen
 
 DECLARED = OwnRestore(
     host="box",

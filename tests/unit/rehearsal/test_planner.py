@@ -19,20 +19,20 @@ from blackstart.rehearsal.planner import (
     plan,
     points_surviving_host_loss,
 )
-from tests.unit.checks.proxmox_site import GIB, cluster, state
-from tests.unit.graph import sites
-from tests.unit.graph.sites import lost, seen
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import lost, seen
+from tests.support.sites.proxmox_site import GIB, cluster, state
 
 GUESTS = ("maas", "dns2", "docker1", "k3s1")
 
 
 def point(guest: str, **changes: Any) -> Point:
-    number = sites.names_of(9).index(guest)
+    number = graph_sites.names_of(9).index(guest)
     made = Point(
         guest=guest,
         kind="qemu",
         vmid=100 + number,
-        node=sites.node_of(number, 2),
+        node=graph_sites.node_of(number, 2),
         archive=f"pbs:backup/vm/{100 + number}/2027-01-15T02:30:00Z",
         made_at=0.0,
         readers=("pve1", "pve2"),
@@ -49,7 +49,7 @@ def room(host: str, memory: int = 64, **stores: int) -> Room:
 
 
 def planned(*rooms: Room, points: tuple[Point, ...] = ()) -> RehearsalPlan:
-    graph = sites.graph(sites.inputs(4, 2))
+    graph = graph_sites.graph(graph_sites.inputs(4, 2))
     return plan(points or tuple(map(point, GUESTS)), graph, rooms, count(9000))
 
 
@@ -62,8 +62,8 @@ def refused(made: RehearsalPlan) -> dict[str, str]:
 
 
 def test_guests_that_fit_on_one_host_are_restored_as_one_batch_in_boot_order() -> None:
-    given = sites.inputs(4, 2)
-    order = boot_order(sites.graph(given), given.inventory)
+    given = graph_sites.inputs(4, 2)
+    order = boot_order(graph_sites.graph(given), given.inventory)
     assert order.index("maas") < order.index("docker1")
     made = planned(room("pve1"), room("pve2"))
     assert [names for _, names in turns(made)] == [GUESTS]
@@ -113,13 +113,13 @@ def test_no_batch_of_restored_guests_exceeds_the_free_memory_of_its_host() -> No
 
 def test_restore_plan_for_a_hundred_guests_places_those_that_fit_and_refuses_the_rest() -> None:
     """Half of them fit nowhere, and a turn has room for two."""
-    given = sites.inputs(100, 2)
+    given = graph_sites.inputs(100, 2)
     names = list(given.inventory.guests)
     points = [
         point("maas").model_copy(update={"guest": name, "memory": (2 if number % 2 else 9) * GIB})
         for number, name in enumerate(names)
     ]
-    graph, began = sites.graph(given), time.process_time()
+    graph, began = graph_sites.graph(given), time.process_time()
     made = plan(points, graph, (room("pve1", memory=4), room("pve2", memory=4)), count(9000))
     assert time.process_time() - began < 10
     assert len(made.refused) == 50
@@ -207,7 +207,7 @@ def test_refused_restore_quotes_the_error_that_made_host_capacity_unreadable() -
     silent = capacity_errors(cluster(hypervisors={**nodes, "a1": away}))
     assert silent == {"a1": "no answer within 10 s"}
     only = point("maas", readers=("a1",))
-    made = plan([only], sites.graph(sites.inputs(4, 2)), (), count(9000), silent)
+    made = plan([only], graph_sites.graph(graph_sites.inputs(4, 2)), (), count(9000), silent)
     assert "capacity could not be read (no answer within 10 s)" in refused(made)["maas"]
 
 
@@ -216,7 +216,7 @@ def test_guest_needed_by_a_restored_guest_is_restored_with_it_only_if_memory_all
     memory: int, along: tuple[str, ...]
 ) -> None:
     points = [point("maas", memory=memory * GIB), *map(point, GUESTS[1:])]
-    graph = sites.graph(sites.inputs(4, 2))
+    graph = graph_sites.graph(graph_sites.inputs(4, 2))
     made = plan(points, graph, [room("pve1")], count(9000), spare={*GUESTS} - {"docker1"})
     assert (turns(made), made.refused) == ([("pve1", (*along, "docker1"))], ())
     *helpers, asked = made.turns[0].copies

@@ -25,8 +25,8 @@ from blackstart.upgrades.installed import Installed, removed_manual_packages
 from blackstart.upgrades.job_log import Log, join_last_lines
 from blackstart.upgrades.jobs import SHELL
 from blackstart.upgrades.parcel import Parcel
-from tests.simulation.families import copies, shared_site
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import copies, shared_site
+from tests.support.sites.simulated import site_of
 
 MARK = "blackstart-copy-test-9000"
 HERE = LocalRunner({"a1"}, None)

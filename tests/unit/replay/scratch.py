@@ -35,9 +35,9 @@ from blackstart.rack.seed import base, datacenter, hypervisor, volumes
 from blackstart.rack.standins.pve.sections import read_sections
 from blackstart.rack.topology import PVE, Machine
 from blackstart.replay.model import Step
-from tests.unit.checks import host_boots, proxmox_site
-from tests.unit.checks.proxmox_site import seen
-from tests.unit.graph import sites
+from tests.support.checks import host_boots
+from tests.support.sites import graph_sites, proxmox_site
+from tests.support.sites.proxmox_site import seen
 
 HYPERVISORS = ("pve1", "pve2")
 VENDORS = """#!/bin/sh
@@ -184,7 +184,7 @@ class Rack:
             hosts=hosts,
             dns_answers=answers,
             guests={
-                guest.name: sites.guest_facts(
+                guest.name: graph_sites.guest_facts(
                     guest.name,
                     0,
                     self._guest(guest.vmid)[0],

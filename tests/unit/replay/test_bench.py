@@ -17,7 +17,7 @@ from blackstart.replay import bench
 from blackstart.replay.bench import RackBench, parse_drill_summary, parse_verify_result
 from blackstart.replay.model import DrillOf, Step
 from tests.support.paths import ROOT
-from tests.unit.replay.drifts import BOOTS, EFI, RACK, document, finding
+from tests.support.rack.incident_drifts import BOOTS, EFI, RACK, document, finding
 
 RACK_COMMAND = """
 import pathlib, subprocess, sys

@@ -20,9 +20,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import declared_guest_clusters
 from blackstart.replay.bench import inventory_with_changes
 from blackstart.replay.loading import Case
+from tests.support.checks.check_runner import call, checks_in
 from tests.support.paths import ROOT
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.replay.drifts import RACK
+from tests.support.rack.incident_drifts import RACK
 from tests.unit.replay.scratch import HYPERVISORS, Rack
 from tests.unit.replay.test_loading import CASES
 

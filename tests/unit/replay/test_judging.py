@@ -9,8 +9,8 @@ import pytest
 from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
 from blackstart.replay.judging import Outcome, evaluate_replay
-from tests.unit.replay import drifts
-from tests.unit.replay.drifts import (
+from tests.support.rack import incident_drifts
+from tests.support.rack.incident_drifts import (
     EFI,
     FELL,
     HARMLESS,
@@ -27,7 +27,7 @@ UNREAD = Verdict.UNPROVEN
 
 
 def judged(drift: dict[str, Any] | None = None, **changes: Any) -> Outcome:
-    return evaluate_replay(drifts.case(**(drift or {})), record(**changes), WELL, RACK)
+    return evaluate_replay(incident_drifts.case(**(drift or {})), record(**changes), WELL, RACK)
 
 
 def test_all_as_expected() -> None:
@@ -133,7 +133,7 @@ def test_what_is_not_known_is_unproven(changes: dict[str, Any], said: str) -> No
 
 
 def test_what_followed_is_to_hold_again_as_well() -> None:
-    follows = {"follows": [drifts.claim(ONBOOT)]}
+    follows = {"follows": [incident_drifts.claim(ONBOOT)]}
     before = verified(finding(EFI), finding(ONBOOT))
     found = judged(follows, before=before, after=verified(good=(EFI,), not_applicable=(ONBOOT,)))
     assert found.reasons == (
@@ -147,7 +147,7 @@ def test_what_was_not_red_need_not_apply_after_the_fix() -> None:
 
 
 def test_without_a_look_at_the_healthy_site_nothing_is_proven() -> None:
-    found = evaluate_replay(drifts.case(), record(), None, RACK)
+    found = evaluate_replay(incident_drifts.case(), record(), None, RACK)
     assert found.verdict is Verdict.UNPROVEN
 
 
@@ -159,7 +159,7 @@ def test_a_named_finding_that_could_not_be_read_is_never_right() -> None:
 
 
 def test_what_follows_may_be_red_and_need_not() -> None:
-    follows = {"follows": [drifts.claim(ONBOOT)]}
+    follows = {"follows": [incident_drifts.claim(ONBOOT)]}
     both = judged(follows, before=verified(finding(EFI), finding(ONBOOT)))
     assert (both.verdict, both.findings.followed) == (
         Verdict.PASS,
@@ -169,7 +169,7 @@ def test_what_follows_may_be_red_and_need_not() -> None:
 
 
 def test_what_the_drift_hides_must_be_hidden() -> None:
-    hides = {"unseen": [drifts.claim(ONBOOT)]}
+    hides = {"unseen": [incident_drifts.claim(ONBOOT)]}
     hidden = verified(finding(EFI), finding(ONBOOT, UNREAD))
     assert judged(hides, before=hidden).verdict is Verdict.PASS
     assert judged(hides).reasons == (
@@ -178,7 +178,7 @@ def test_what_the_drift_hides_must_be_hidden() -> None:
 
 
 def test_what_stays_is_no_reason_and_all_else_is() -> None:
-    stays = {"stays": [{**drifts.claim(ONBOOT), "reason": "until the next boot"}]}
+    stays = {"stays": [{**incident_drifts.claim(ONBOOT), "reason": "until the next boot"}]}
     left = finding(ONBOOT, severity=Severity.WARNING)
     assert judged(stays, after=verified(left)).verdict is Verdict.PASS
     assert judged(stays, after=verified(left, finding(EFI))).verdict is Verdict.FAIL

@@ -14,10 +14,10 @@ from blackstart.loader.inventory import load as load_inventory
 from blackstart.model.act import parse_act
 from blackstart.replay.bench import inventory_with_changes
 from blackstart.replay.loading import Case, cases, load, load_all, select_cases
-from tests.shipped import RACK
+from tests.support.checks.check_runner import CHECKS, checks_in
 from tests.support.paths import ROOT
-from tests.unit.checks.calling import CHECKS, checks_in
-from tests.unit.replay.drifts import EFI, KNOWN, claim, document, promise
+from tests.support.rack.incident_drifts import EFI, KNOWN, claim, document, promise
+from tests.support.sites.rack_inventory import RACK
 
 OURS = load_all(ROOT / "incidents", KNOWN)
 CASES = cases(OURS)

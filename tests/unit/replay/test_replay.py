@@ -15,8 +15,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.replay.model import Changes, DrillOf, Step
 from blackstart.replay.records import Drilled, Records, Verified, digest
 from blackstart.replay.run import Replay
-from tests.unit.replay import drifts
-from tests.unit.replay.drifts import EFI, FELL, HARMLESS, ONBOOT, finding, verified
+from tests.support.rack import incident_drifts
+from tests.support.rack.incident_drifts import EFI, FELL, HARMLESS, ONBOOT, finding, verified
 
 
 @dataclass
@@ -61,7 +61,7 @@ class Rack:
 
     def drill(self, drill: DrillOf, declares: Changes, directory: Path) -> Drilled:
         self._did("drill")
-        return drifts.drilled(**FELL)
+        return incident_drifts.drilled(**FELL)
 
 
 @pytest.fixture
@@ -75,13 +75,13 @@ def replay(rack: Rack, records: Records) -> Replay:
 
 def test_the_order(records: Records) -> None:
     rack = Rack()
-    kept = replay(rack, records).replay_case(drifts.case())
+    kept = replay(rack, records).replay_case(incident_drifts.case())
     assert rack.said == [
         *("mark", "break", "well", "verify with", "drill"),
         *("mend", "mend that, too", "well", "again", "reset"),
     ]
     assert kept.trouble == ()
-    assert records.load_current_record(drifts.case()) == kept
+    assert records.load_current_record(incident_drifts.case()) == kept
     assert records.applied_drift() is None
 
 
@@ -92,20 +92,20 @@ def test_that_it_is_applied_is_on_disk_before_anything_is_changed(records: Recor
         def mark(self, text: str) -> None:
             seen.append(records.applied_drift())
 
-    replay(Watching(), records).replay_case(drifts.case())
+    replay(Watching(), records).replay_case(incident_drifts.case())
     assert seen == ["gone@efi"]
 
 
 def test_a_harmless_change_needs_no_fix_and_one_that_shows_no_wait(records: Records) -> None:
     rack = Rack()
-    replay(rack, records).replay_case(drifts.case(**HARMLESS, shows=True))
+    replay(rack, records).replay_case(incident_drifts.case(**HARMLESS, shows=True))
     assert rack.said == ["mark", "break", "verify with", "reset"]
 
 
 @pytest.mark.parametrize("where", ["break", "well", "verify with", "drill"])
 def test_the_fix_runs_whatever_failed(records: Records, where: str) -> None:
     rack = Rack({where: Unproven(f"{where} failed")})
-    kept = replay(rack, records).replay_case(drifts.case())
+    kept = replay(rack, records).replay_case(incident_drifts.case())
     assert kept.trouble[0].endswith(f"{where} failed")
     assert {"mend", "mend that, too"} <= {*rack.said}
     assert rack.said[-1] == "reset"
@@ -113,7 +113,7 @@ def test_the_fix_runs_whatever_failed(records: Records, where: str) -> None:
 
 def test_a_step_of_the_fix_that_fails_stops_no_other(records: Records) -> None:
     rack = Rack({"mend": Unproven("no such file")})
-    kept = replay(rack, records).replay_case(drifts.case())
+    kept = replay(rack, records).replay_case(incident_drifts.case())
     assert kept.trouble == ("fix: no such file",)
     assert rack.said[-4:] == ["mend that, too", "well", "again", "reset"]
 
@@ -124,9 +124,9 @@ def test_broken_off_it_is_mended_and_reset_all_the_same(
 ) -> None:
     rack = Rack({"drill": error})
     with pytest.raises(type(error)):
-        replay(rack, records).replay_case(drifts.case())
+        replay(rack, records).replay_case(incident_drifts.case())
     assert rack.said[-3:] == ["mend", "mend that, too", "reset"]
-    kept = records.load_current_record(drifts.case())
+    kept = records.load_current_record(incident_drifts.case())
     assert kept is not None
     assert kept.trouble == (f"interrupted: {type(error).__name__}",)
     assert kept.after is None
@@ -140,7 +140,7 @@ def test_a_terminal_that_is_gone_leaves_no_drift(records: Records, where: str) -
 
     rack = Rack()
     with pytest.raises(BrokenPipeError):
-        Replay(rack, records, say).replay_case(drifts.case())
+        Replay(rack, records, say).replay_case(incident_drifts.case())
     assert rack.said[-1] == "reset"
     assert records.applied_drift() is None
 
@@ -152,12 +152,14 @@ def test_a_full_disk_leaves_no_drift(records: Records, monkeypatch: pytest.Monke
     monkeypatch.setattr(Records, "keep", full)
     rack = Rack()
     with pytest.raises(OSError, match="No space left"):
-        replay(rack, records).replay_case(drifts.case())
+        replay(rack, records).replay_case(incident_drifts.case())
     assert rack.said[-1] == "reset"
 
 
 def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -> None:
-    kept = replay(Rack(unwell="pve1: web does not answer"), records).replay_case(drifts.case())
+    kept = replay(Rack(unwell="pve1: web does not answer"), records).replay_case(
+        incident_drifts.case()
+    )
     assert kept.trouble[0] == (
         "the site is unhealthy with the drift, which should have no visible effect (a "
         "deliberate misconfiguration): "
@@ -166,11 +168,11 @@ def test_a_site_that_is_not_well_with_a_silent_drift_is_told(records: Records) -
 
 
 def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(records: Records) -> None:
-    records.mark_drift_applied(drifts.case())  # and then it was killed
+    records.mark_drift_applied(incident_drifts.case())  # and then it was killed
     rack = Rack(carries="gone@efi")
     for what in (
         replay(rack, records).reset_and_record_baseline,
-        lambda: replay(rack, records).replay_case(drifts.case()),
+        lambda: replay(rack, records).replay_case(incident_drifts.case()),
     ):
         with pytest.raises(Refusal, match=r"gone@efi may still be applied .*rack reset"):
             what()
@@ -181,7 +183,7 @@ def test_after_a_kill_the_next_one_refuses_until_the_rack_is_reset(records: Reco
 
 
 def test_a_rack_that_cannot_be_asked_may_have_it_still(records: Records) -> None:
-    records.mark_drift_applied(drifts.case())
+    records.mark_drift_applied(incident_drifts.case())
     rack = Rack({"marked": Unproven("no route")})
     with pytest.raises(Refusal, match="could not be queried: no route"):
         replay(rack, records).reset_and_record_baseline()
@@ -190,10 +192,10 @@ def test_a_rack_that_cannot_be_asked_may_have_it_still(records: Records) -> None
 def test_a_rack_that_could_not_be_reset_is_still_changed(records: Records) -> None:
     rack = Rack({"reset": Unproven("no rack is up")})
     with pytest.raises(Unproven):
-        replay(rack, records).replay_case(drifts.case())
+        replay(rack, records).replay_case(incident_drifts.case())
     assert records.applied_drift() == "gone@efi"
     with pytest.raises(Refusal):
-        replay(rack, records).replay_case(drifts.case())
+        replay(rack, records).replay_case(incident_drifts.case())
 
 
 def test_the_healthy_site_is_looked_at_once_for_each_code(records: Records) -> None:
@@ -243,7 +245,9 @@ def test_what_was_not_seen_with_a_drift_is_asked_once_more(records: Records) -> 
     answers = [verified(finding(EFI, Verdict.UNPROVEN)), verified(finding(EFI)), verified()]
     rack = Rack()
     rack.verify = lambda *_: answers.pop(0)
-    assert replay(rack, records).replay_case(drifts.case()).before == verified(finding(EFI))
+    assert replay(rack, records).replay_case(incident_drifts.case()).before == verified(
+        finding(EFI)
+    )
 
 
 def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) -> None:
@@ -255,7 +259,7 @@ def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) ->
     ("changes", "counts"),
     [
         ({}, True),
-        ({"red": [drifts.claim(drifts.ONBOOT)], "decision": "go"}, True),
+        ({"red": [incident_drifts.claim(incident_drifts.ONBOOT)], "decision": "go"}, True),
         ({"apply": [{"host": "pve1", "run": "break otherwise"}]}, False),
         ({"fix": [{"host": "pve1", "run": "mend"}]}, False),
         ({"before": "cold-start"}, False),
@@ -264,10 +268,13 @@ def test_what_the_healthy_racks_owner_accepts_is_no_finding(records: Records) ->
 def test_a_record_counts_for_what_was_done_whatever_is_expected_of_it(
     records: Records, changes: dict[str, Any], counts: bool
 ) -> None:
-    replay(Rack(), records).replay_case(drifts.case())
-    assert (records.load_current_record(drifts.case(**changes)) is not None) is counts
+    replay(Rack(), records).replay_case(incident_drifts.case())
+    assert (records.load_current_record(incident_drifts.case(**changes)) is not None) is counts
     assert (
-        Records(records.directory, "other code").load_current_record(drifts.case(**changes)) is None
+        Records(records.directory, "other code").load_current_record(
+            incident_drifts.case(**changes)
+        )
+        is None
     )
 
 
@@ -292,7 +299,7 @@ def test_a_record_counts_for_the_racks_own_scripts_and_its_inventory(tmp_path: P
 def test_a_file_that_is_no_record_is_told(records: Records) -> None:
     records.write(records.path("gone@efi"), json.dumps({"incident": "gone"}))
     with pytest.raises(UsageError, match=r"not a valid record .*delete it"):
-        records.load_current_record(drifts.case())
+        records.load_current_record(incident_drifts.case())
 
 
 @pytest.mark.parametrize("text", ["", "[]", '{"code": "code"}'])

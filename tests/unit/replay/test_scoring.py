@@ -10,8 +10,8 @@ from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
 from blackstart.replay.judging import compare_prediction, dependencies_of, evaluate_replay
 from blackstart.replay.scoring import Rate, Score, score
-from tests.unit.replay import drifts
-from tests.unit.replay.drifts import (
+from tests.support.rack import incident_drifts
+from tests.support.rack.incident_drifts import (
     EFI,
     FELL,
     ONBOOT,
@@ -27,7 +27,9 @@ MOUNT = ("what_is_mounted_comes_back", "pve1")
 
 
 def scored(*changes: dict[str, Any]) -> Score:
-    return score(evaluate_replay(drifts.case(), record(**each), WELL, RACK) for each in changes)
+    return score(
+        evaluate_replay(incident_drifts.case(), record(**each), WELL, RACK) for each in changes
+    )
 
 
 def test_all_right() -> None:
@@ -87,7 +89,7 @@ def test_a_refused_drill_has_proven_nothing() -> None:
 
 
 def test_a_drift_without_a_record_leaves_it_unproven() -> None:
-    found = score([evaluate_replay(drifts.case(), record(), WELL, RACK)], ["gone@other"])
+    found = score([evaluate_replay(incident_drifts.case(), record(), WELL, RACK)], ["gone@other"])
     assert (found.verdict, found.missing) == (Verdict.UNPROVEN, ("gone@other",))
     assert score([]).verdict is Verdict.UNPROVEN
 

@@ -21,9 +21,9 @@ from blackstart.reports.drill.allure_results import (
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import summarise
-from tests.unit.reports import drill_directory as told
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 from tests.unit.reports import live_session
-from tests.unit.reports.drill_directory import Story, make
 
 
 def made_up(tmp_path: Path, story: Story, *, files: bool = True) -> dict[str, Any]:

@@ -15,20 +15,20 @@ from blackstart.graph.outlook import Outlook, analyse_boot_graph
 from blackstart.reports.boot_graph.layout import BOX, connector_lines, layout
 from blackstart.reports.boot_graph.picture import draw, figure_of
 from blackstart.ui import style
-from tests.unit.graph import sites
-from tests.unit.graph.sites import by_name, inputs, with_fstab, with_guest
+from tests.support.sites import graph_sites
+from tests.support.sites.graph_sites import by_name, inputs, with_fstab, with_guest
 
 SITES = {
     "3": by_name(inputs(3), "pve1", "pve2"),
     "10": with_guest(inputs(10), "app1", scsi0="nas-vms:1/x.raw"),
     "30": by_name(with_guest(inputs(30, 3), "app9", scsi0="nas-vms:1/x.raw"), "pve1"),
-    "outside": with_fstab(inputs(3), pve1=sites.fstab("_netdev", "192.0.2.9")),
+    "outside": with_fstab(inputs(3), pve1=graph_sites.fstab("_netdev", "192.0.2.9")),
     "unseen": with_fstab(inputs(3), pve1=None),
 }
 
 
 def told(given: BootInputs) -> Outlook:
-    return analyse_boot_graph(sites.graph(given), given.inventory)
+    return analyse_boot_graph(graph_sites.graph(given), given.inventory)
 
 
 def drawn(given: BootInputs) -> Figure:

@@ -5,7 +5,7 @@ from blackstart.hoststate.model import Units
 from blackstart.hoststate.outages import Reading, time_boot
 from blackstart.model.verdict import Verdict
 from blackstart.reports.questions import Measurements
-from tests.unit.hoststate.guests.records import container, node, rebooted, vm
+from tests.support.states.hypervisor_states import container, node, rebooted, vm
 
 
 def guests_row(result, outages=None):

@@ -18,12 +18,11 @@ from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import render, render_without_allure
 from blackstart.reports.drill.allure_program import NoReport
 from blackstart.reports.evidence.pack import PAGE, pack
-from tests.unit.graph import sites
-from tests.unit.power import power_sites
-from tests.unit.reports import drill_directory as told
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
+from tests.support.sites import graph_sites, power_sites
+from tests.support.verify.scripted_host import scripted_home
 from tests.unit.reports.browser import PHONE, SCREEN, Browser, served
-from tests.unit.reports.drill_directory import Story, make
-from tests.unit.verification.home import scripted_home
 
 pytestmark = pytest.mark.usefixtures("without_pictures")
 
@@ -128,8 +127,8 @@ def test_history_and_evidence_pages_open_in_a_browser_without_a_web_server(
 def test_boot_graph_opens_in_a_browser_without_a_web_server(
     browser: Browser, tmp_path: Path
 ) -> None:
-    site = sites.inputs(3)
-    draw(analyse_boot_graph(sites.graph(site), site.inventory), tmp_path / "boot.svg")
+    site = graph_sites.inputs(3)
+    draw(analyse_boot_graph(graph_sites.graph(site), site.inventory), tmp_path / "boot.svg")
     browser.open((tmp_path / "boot.svg").as_uri())
     script = "return document.querySelector('svg path').getBoundingClientRect().width"
     assert browser.driver.execute_script(script) > 0

@@ -11,7 +11,7 @@ from blackstart.model.verdict import MEASURED, Judgement, Verdict
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary
 from blackstart.safety.journal import FILE_NAME, Journal
-from tests.unit.reports.drill_directory import ScriptedClock, Story, make
+from tests.support.reports.drill_directory import ScriptedClock, Story, make
 
 
 def drill(drills: Path, number: int, fault: str = "reboot", **held: Any) -> Path:

@@ -35,7 +35,7 @@ from blackstart.reports.evidence.pack import (
 from blackstart.reports.findings.book import load_current_findings
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.safety.chain import next_chain_link
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
 LATE = Judgement(name="guests_boot", target="pve1", verdict=Verdict.FAIL, reason=ODD)

@@ -14,7 +14,7 @@ import pytest
 from blackstart.errors import BlackstartError
 from blackstart.reports.evidence.pack import MANIFEST, as_zip, pack, unzip, verify_pack
 from blackstart.safety.chain import next_chain_link
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports.drill_directory import Story, make
 
 DRILLS = 12
 BYTES, EDITS = 6000, 1000

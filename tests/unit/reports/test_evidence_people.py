@@ -22,9 +22,9 @@ from blackstart.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
-from tests.unit.reports.drill_directory import ScriptedClock, Story, make
+from tests.support.reports.drill_directory import ScriptedClock, Story, make
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 FORMAT_1 = Path(__file__).with_name("format-1.zip")
 """Written by 30a4dd2."""

@@ -31,7 +31,7 @@ from blackstart.reports.findings.book import (
 from blackstart.reports.findings.deficiency import Deficiency, Run, apply_runs, run_of_verify
 from blackstart.reports.findings.table import print_findings
 from blackstart.runtime.shipped import resolve_shipped
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports.drill_directory import Story, make
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 BEGAN = datetime(2026, 1, 1, tzinfo=UTC)

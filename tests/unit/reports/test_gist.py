@@ -6,7 +6,7 @@ from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import key_points_of
 from blackstart.reports.drill.summary import summarise
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports.drill_directory import Story, make
 
 
 @pytest.mark.parametrize("verdict", [Verdict.PASS, Verdict.FAIL])

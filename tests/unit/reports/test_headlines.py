@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.reports.drill.terminal import Headlines
 from blackstart.safety.terms import Note, NoteKind
-from tests.unit.reports import drill_directory as told
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 
 
 class Clock:

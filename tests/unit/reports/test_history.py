@@ -17,7 +17,7 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.history.picture import draw
 from blackstart.reports.history.record import History, history, is_flaky, slower_than_usual
 from blackstart.runtime.shipped import resolve_shipped
-from tests.unit.reports.drill_directory import REBOOT_OF_PVE1, Story, make
+from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 
 TODAY = date(2026, 1, 2)
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN

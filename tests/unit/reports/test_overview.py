@@ -18,8 +18,8 @@ from blackstart.reports.drill.overview import Allure, page
 from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page as drill_page
-from tests.unit.reports import drill_directory as told
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
 NOW = datetime(2026, 2, 1, tzinfo=UTC)

@@ -20,7 +20,7 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.reports.history.record import Missed, note_missed
 from blackstart.runtime.shipped import resolve_shipped
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
 WRONG = Judgement(name="services", target="web", verdict=Verdict.FAIL, reason=ODD)

@@ -17,8 +17,8 @@ from blackstart.reports.drill.files import EvidenceFiles, write_files
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.track import Row, order_timeline_rows
 from blackstart.ui import style
-from tests.unit.reports import drill_directory as told
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 
 
 def rows_of(directory: Path) -> tuple[Row, ...]:

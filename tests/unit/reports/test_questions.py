@@ -34,9 +34,9 @@ from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.terminal import brief_result_lines, show
 from blackstart.reports.questions import Measurements
 from blackstart.ui.terminal import LABEL_WIDTH, count_rows
+from tests.support.invariants.drill_evidence import site
+from tests.support.reports.drill_directory import Story, make
 from tests.unit.hoststate.states import address, answer, nginx, state
-from tests.unit.invariants.site import site
-from tests.unit.reports.drill_directory import Story, make
 
 
 def container(status="running"):

@@ -11,7 +11,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports import verify
 from blackstart.ui.terminal import count_rows
-from tests.unit.verification.home import SITE, finding
+from tests.support.verify.scripted_host import SITE, finding
 
 KINDS = {"guest": 3, "container": 9, "address": 2, "mount": 4, "unit": 40}
 GAPS = tuple(f"service-{number}: no harmless request is known" for number in range(12))

@@ -22,8 +22,8 @@ from blackstart.reports.drill.allure_program import (
     ensure_allure_installed,
     find_node,
 )
-from tests.unit.reports import drill_directory as told
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 
 
 def program(path: Path, script: str) -> Path:

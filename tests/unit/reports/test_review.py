@@ -23,9 +23,9 @@ from blackstart.reports.history.record import STORED_DRILLS, Attempt, Line, hist
 from blackstart.reports.reasons import shorten_reason
 from blackstart.safety import drill_cache
 from blackstart.safety.open_faults import find_open_faults
-from tests.unit.reports import drill_directory as stories
-from tests.unit.reports.drill_directory import Story, make
-from tests.unit.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing
+from tests.support.reports import drill_directory as stories
+from tests.support.reports.drill_directory import Story, make
+from tests.support.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing
 
 pytestmark = pytest.mark.usefixtures("without_pictures")
 DRILLS, RESULTS, HTML = (Path("reports", name) for name in ("drills", "results", "html"))

@@ -17,7 +17,7 @@ from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import slower_recoveries
 from blackstart.runtime.shipped import resolve_shipped
-from tests.unit.reports.drill_directory import Story, make, nginx_back
+from tests.support.reports.drill_directory import Story, make, nginx_back
 
 
 def drill(tmp_path, services):

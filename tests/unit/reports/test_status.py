@@ -25,9 +25,9 @@ from blackstart.reports.history import verifications
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.twin import loss
 from blackstart.verification.results import log_verification
-from tests.unit.power import power_sites
+from tests.support.reports.drill_directory import Story, make
+from tests.support.sites import power_sites
 from tests.unit.power.test_unreadable_hosts import calculate, unreachable
-from tests.unit.reports.drill_directory import Story, make
 from tests.unit.reports.test_page import ODD, texts
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN

@@ -27,7 +27,7 @@ from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import History, history
 from blackstart.safety.journal import TWIN_OF
 from blackstart.verification.recall import with_open_failures
-from tests.unit.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing, lasting
+from tests.support.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing, lasting
 
 NOW = datetime(2026, 6, 1, tzinfo=UTC)
 

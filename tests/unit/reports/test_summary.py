@@ -12,8 +12,8 @@ from blackstart.errors import JournalError
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import FILE_NAME, Summary, summarise, write_summary
-from tests.unit.reports import drill_directory as told
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 
 GOLDEN = Path(__file__).parent / "golden"
 

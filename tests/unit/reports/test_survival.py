@@ -20,8 +20,8 @@ from blackstart.reports.survival import collect
 from blackstart.reports.survival.collect import survival_of_drills, survival_of_site
 from blackstart.reports.survival.model import Result, Survival
 from blackstart.safety.journal import TWIN_OF
-from tests.unit.reports import drill_directory
-from tests.unit.reports.stored_site import (
+from tests.support.reports import drill_directory
+from tests.support.reports.stored_site import (
     DAY_S,
     INVENTORY,
     TEXT,

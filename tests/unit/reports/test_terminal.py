@@ -13,8 +13,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show
 from blackstart.runtime.invocation import repeating_options
-from tests.unit.reports import drill_directory as told
-from tests.unit.reports.drill_directory import Story, make
+from tests.support.reports import drill_directory as told
+from tests.support.reports.drill_directory import Story, make
 
 
 def shown(directory: Path, console: Console | None = None) -> list[str]:

@@ -17,7 +17,7 @@ import pytest
 
 from blackstart.runtime import installation
 from blackstart.runtime.installation import REQUIREMENTS, install_command, portable_requirement
-from tests import wheel
+from tests.support.common import wheel
 from tests.support.paths import ROOT
 
 COMMIT = "3f2a0c8d1e5b4a69788796a5b4c3d2e1f0a9b8c7"

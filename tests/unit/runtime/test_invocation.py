@@ -23,7 +23,7 @@ from blackstart.runtime.invocation import (
     repeating_options,
 )
 from blackstart.runtime.shipped import PACKAGE
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
 
 
 @pytest.mark.parametrize("name", COMMANDS)

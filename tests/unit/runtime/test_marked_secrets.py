@@ -14,10 +14,10 @@ from blackstart.model.facts import Observed, SiteFacts
 from blackstart.monitoring import notify as telling
 from blackstart.simulation import drivers
 from blackstart.simulation.world import World
+from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
 from tests.unit.cli.test_verify import FEW, Home
 from tests.unit.plugin.test_plugin import CONFTEST, SCENARIO, inventory_text
-from tests.unit.support import inner
 
 MARK = "canary"
 # Apprise loads all of its services, and one imports a module that Python is about to drop.
@@ -77,7 +77,7 @@ def test_no_secret_is_kept_printed_or_sent(
     words = ["--inventory", "lab.yaml", "--arm", "lab", "-k", "reboot and a1"]
     words += ["--alluredir", "reports/results", "--junitxml", "reports/junit.xml"]
     with telling.notifying_about_drills(load(Path("lab.yaml")), ["--unattended"]):
-        result = inner.run(pytester, *words, "test_scenarios.py")
+        result = inline_pytest.run(pytester, *words, "test_scenarios.py")
     said = [*result.outlines, *result.errlines]
     assert any("restore-password=<secret>" in line for line in said), "it went through"
     assert "restore-password=<secret>" in sent[0]

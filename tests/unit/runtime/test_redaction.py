@@ -24,10 +24,10 @@ from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
 from blackstart.simulation.snapshot import observed
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Watcher
-from tests.simulation.families import shared_site
-from tests.simulation.site import circumstances_of, site_of
-from tests.unit.support.any_text import CHARACTERS
+from tests.support.common.text_strategies import CHARACTERS
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Watcher
+from tests.support.sites.simulated import circumstances_of, site_of
 
 SHAPES = (
     "curl -u admin:{} http://10.0.0.1/",

@@ -21,8 +21,8 @@ from blackstart.safety.terms import Terms
 from blackstart.simulation.drivers import SimulatedCluster, SimulatedRunner
 from blackstart.simulation.snapshot import SimulatedCircumstances, observed
 from blackstart.simulation.world import Lies, World
-from tests.simulation.inventories import small_site
-from tests.simulation.site import site_of
+from tests.support.sites.inventories import small_site
+from tests.support.sites.simulated import site_of
 
 
 def request_for(

@@ -15,7 +15,7 @@ from blackstart.errors import Refusal
 from blackstart.safety import etc_pve
 from blackstart.safety.guards.base import Pass, Request
 from blackstart.safety.guards.etc_pve import EtcPveBackedUp
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.collect.local import LocalRunner
 from tests.unit.safety.guarding import request_for
 

@@ -23,10 +23,10 @@ from blackstart.safety.journal import Journal
 from blackstart.simulation.drivers import SimulatedDeadMen, SimulatedPower
 from blackstart.simulation.snapshot import DAY_S, observed, unavailable
 from blackstart.simulation.world import Lies, World
-from tests.simulation.inventories import small_site
-from tests.unit.checks.losing import lessened
+from tests.support.checks.missing_facts import lessened
+from tests.support.sites.inventories import small_site
+from tests.support.sites.power_outage_site import Bench
 from tests.unit.clusters import building
-from tests.unit.faults.dark_site import Bench
 from tests.unit.safety.guarding import (
     answer,
     at,

@@ -11,10 +11,9 @@ import pytest
 
 from blackstart.safety.private import make_tree_private, private_directory, write_private
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
-
-from .users import needs_root
+from tests.support.common.unprivileged_user import needs_root
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 ANNA, BOB = 1234, 1235
 

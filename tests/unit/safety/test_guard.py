@@ -14,7 +14,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.safety import halt
 from blackstart.simulation.drivers import SimulatedPower
 from blackstart.simulation.world import Lies, World
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import damaged, refusal, refusals, request_for, unreverted
 
 

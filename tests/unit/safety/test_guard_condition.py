@@ -15,7 +15,7 @@ from blackstart.safety.guard import Request
 from blackstart.simulation.drivers import SimulatedDeadMen
 from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import Lies, World
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, at, drifted, planned, refusal, request_for
 
 

@@ -33,7 +33,8 @@ from blackstart.safety.guards.switches import is_switch_proven
 from blackstart.safety.journal import Journal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.snapshot import DAY_S, GIB, observed, unavailable
-from tests.simulation.inventories import small_site
+from tests.support.common.matchers import Ending
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import (
     answer,
     at,
@@ -45,7 +46,6 @@ from tests.unit.safety.guarding import (
     under,
 )
 from tests.unit.safety.test_guard_path import HERE, machine
-from tests.unit.support.ending import Ending
 
 UNREAD = unavailable("no answer")
 BARE = {"guests": {}, "dns": None, "compose": {}, "backups": {}, "services": {}, "proxmox": None}

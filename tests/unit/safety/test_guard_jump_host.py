@@ -12,8 +12,8 @@ from blackstart.drivers.base import CommandResult
 from blackstart.model.circumstances import Route
 from blackstart.simulation.snapshot import observed, unavailable
 from tests import programs
-from tests.rights import need_namespaces
-from tests.simulation.inventories import small_site
+from tests.support.common.privileges import need_namespaces
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, refusal, request_for, under
 from tests.unit.safety.test_guard_path import machine
 

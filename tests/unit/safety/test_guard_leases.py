@@ -21,7 +21,7 @@ from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, FailoverState, 
 from blackstart.safety.guards import leases
 from blackstart.safety.guards.base import Request
 from blackstart.simulation.snapshot import observed, unavailable
-from tests.simulation.families import CASES
+from tests.support.drills.fault_families import CASES
 from tests.unit.clusters import building
 from tests.unit.safety.guarding import answer, cluster, managing, planned, refusal, request_for
 

@@ -10,7 +10,7 @@ import pytest
 from blackstart.model.facts import Mount, Observed
 from blackstart.safety.guard import Request
 from blackstart.simulation.snapshot import observed, unavailable
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, planned, refusal, request_for, under
 
 NAS = {"address": "10.0.0.13", "role": "nas", "ssh": "none"}

@@ -24,7 +24,7 @@ from blackstart.model.open_writes import (
 from blackstart.model.strength import KEY, Strength
 from blackstart.safety.guard import Request, run_guards
 from blackstart.simulation.snapshot import observed, unavailable
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, at, planned, refusal, request_for, under
 
 NAME = "open-writes"

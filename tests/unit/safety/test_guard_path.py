@@ -13,7 +13,7 @@ from blackstart.model.circumstances import Here, LocalMount, Route
 from blackstart.model.inventory import Inventory
 from blackstart.model.site_network import HostNetwork, SiteNetwork
 from blackstart.simulation.snapshot import observed, unavailable
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, planned, refusal, request_for, under
 
 LAN = IPv4Network("10.0.0.0/24")

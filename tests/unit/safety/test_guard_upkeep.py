@@ -15,7 +15,7 @@ from blackstart.model.circumstances import (
     WorkKind,
 )
 from blackstart.simulation.snapshot import DAY_S, observed, unavailable
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, cluster, planned, refusal, request_for, under
 
 

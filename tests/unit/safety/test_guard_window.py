@@ -12,7 +12,7 @@ import pytest
 from blackstart.model.inventory import Window
 from blackstart.safety.guard import Request
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, refusal, request_for
 
 NIGHT = {"days": ["sat"], "opens": "23:00", "closes": "04:00", "timezone": "Europe/Berlin"}

@@ -11,11 +11,11 @@ import pytest
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster, parse_ha_status
 from blackstart.model.proxmox_facts import ClusterVotes
 from blackstart.simulation.world import Lies
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.proxmox_cases import assert_red, counted, site
-from tests.unit.checks.proxmox_site import cluster
-from tests.unit.drivers.captures import needs_captures, replay
-from tests.unit.invariants.site import seen
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.proxmox_cases import assert_red, counted, site
+from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.proxmox_site import cluster
+from tests.support.vendors.pve_responses import needs_captures, replay
 from tests.unit.safety import guarding
 
 CHECK = "quorum_survives_without_it"

@@ -15,8 +15,8 @@ from blackstart.model.undo import Undo
 from blackstart.safety.halt import halt, halt_reason, resume
 from blackstart.simulation.drivers import SimulatedDeadMen
 from blackstart.simulation.world import World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
 
 
 @pytest.fixture

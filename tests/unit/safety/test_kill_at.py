@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.safety.journal import read
-from tests.rack.kill_at import VARIABLE
 from tests.support.paths import ROOT
+from tests.support.rack.kill_at import VARIABLE
 
 HARNESS = """
 import pathlib, subprocess
@@ -38,7 +38,7 @@ def test_drill():
 
 def run(directory: Path, step: str) -> int:
     (directory / "test_harness.py").write_text(HARNESS)
-    words = [sys.executable, "-m", "pytest", "-q", "-p", "tests.rack.kill_at"]
+    words = [sys.executable, "-m", "pytest", "-q", "-p", "tests.support.rack.kill_at"]
     words += ["-p", "no:cacheprovider", "--rootdir", str(directory), "-c", os.devnull]
     return subprocess.run(
         [*words, str(directory / "test_harness.py")],

@@ -13,7 +13,7 @@ from blackstart.errors import Refusal, UsageError
 from blackstart.safety.lease import hold_site_lock
 from blackstart.safety.place import open_shared
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 
 CLOCK = World(small_site()).clock
 

@@ -20,11 +20,10 @@ from blackstart.safety.halt import halt
 from blackstart.safety.lease import lease_directory
 from blackstart.safety.open_faults import find_open_faults
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
-from tests.simulation.site import site_of
-
-from .users import STRANGER, as_stranger, needs_root, shared
+from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
 
 __all__ = ["shared"]
 

@@ -21,9 +21,8 @@ from blackstart.safety.place import (
     write_shared,
 )
 from blackstart.simulation.world import World
-from tests.simulation.inventories import small_site
-
-from .users import STRANGER, as_stranger, needs_root, shared
+from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
+from tests.support.sites.inventories import small_site
 
 __all__ = ["shared"]
 CLOCK = World(small_site()).clock

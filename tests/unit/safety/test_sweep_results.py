@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.rack.sweeping import Room, digest
+from tests.support.rack.kill_sweep import Room, digest
 
 
 def test_passed_crash_test_result_is_discarded_when_the_source_code_changes(tmp_path: Path) -> None:

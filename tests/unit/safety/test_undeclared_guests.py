@@ -28,9 +28,9 @@ from blackstart.reports.drill.terminal import Headlines
 from blackstart.simulation.drivers import SimulatedProbes, SimulatedRunner
 from blackstart.simulation.snapshot import snapshot
 from blackstart.simulation.world import Lies, World
-from tests.simulation.drilling import Harness
-from tests.simulation.families import fault_of, shared_site
-from tests.simulation.site import site_of
+from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
 
 K1 = "undeclared guest 104 k1"
 

@@ -23,9 +23,9 @@ from blackstart.simulation.world import World
 from blackstart.suites.model import Suite
 from blackstart.suites.run import run_suite
 from blackstart.verification import recall
-from tests.simulation.drilling import Harness
-from tests.simulation.families import shared_site
-from tests.simulation.running import run
+from tests.support.drills.command_line import run
+from tests.support.drills.fault_families import shared_site
+from tests.support.drills.harness import Harness
 
 TEST = "test_app.py::test_app_is_ready[ssh://a1]"
 SUITE = """

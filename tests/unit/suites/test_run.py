@@ -12,7 +12,7 @@ import pytest
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.suites.model import Hosts, Suite
 from blackstart.suites.run import run_suite
-from tests.unit.drivers.sshd import make_key
+from tests.support.servers.sshd import make_key
 
 HOSTS = Hosts({"box": "box", "box.home.arpa": "box", "192.0.2.9:2222": "box"}, ("box",))
 

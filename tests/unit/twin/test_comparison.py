@@ -11,9 +11,9 @@ from blackstart.hoststate.model import Container, Interface, Listener, Module, M
 from blackstart.model.host_units import mount_unit
 from blackstart.twin.blame import examiner as causes
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
-from tests.unit.twin import parts
-from tests.unit.twin import states as host
-from tests.unit.twin.states import DEAD, FAILED, RUNNING, snapshot
+from tests.support.copies import twin_host
+from tests.support.copies import twin_states as host
+from tests.support.copies.twin_states import DEAD, FAILED, RUNNING, snapshot
 
 NFS = {**host.MOUNTS, "/mnt/media": Mount(source="nas:/media", type="nfs4")}
 
@@ -144,10 +144,10 @@ class Twin:
 
 def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **more):
     plan = SimpleNamespace(
-        kernel=kernel_image, emulator=SimpleNamespace(kvm=kvm), memory_mib=32, host=parts.host()
+        kernel=kernel_image, emulator=SimpleNamespace(kvm=kvm), memory_mib=32, host=twin_host.host()
     )
     cache = SimpleNamespace(changed=lambda: changed)
-    machine = SimpleNamespace(plan=plan, cache=cache, network=parts.link())
+    machine = SimpleNamespace(plan=plan, cache=cache, network=twin_host.link())
     before = snapshot(units=dict.fromkeys(journals, RUNNING), listeners={}, mounts=NFS)
     found = losses(before, units=dict.fromkeys(journals, FAILED), mounts=NFS)
     return causes.Examiner(machine, before).explain(found, Twin(tmp_path, journals, **more), "nas")
@@ -203,7 +203,7 @@ def test_failed_unit_is_unproven_only_when_a_twin_limitation_explains_the_failur
 def test_device_timeout_is_blamed_on_emulation_only_without_kvm_and_if_the_real_device_exists(
     device, kvm, lack
 ):
-    described = parts.host(block_devices=frozenset({"/dev/vdb1"}))
+    described = twin_host.host(block_devices=frozenset({"/dev/vdb1"}))
     plan = SimpleNamespace(
         kernel=None, emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described
     )
@@ -225,7 +225,7 @@ def test_device_timeout_is_blamed_on_emulation_only_without_kvm_and_if_the_real_
 def test_console_error_is_a_twin_limitation_only_for_a_renamed_disk_or_an_unsupported_cpu(
     console, reason
 ):
-    described = parts.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))
+    described = twin_host.host(block_devices=frozenset({"/dev/disk/by-id/ata-1"}))
     plan = SimpleNamespace(emulator=SimpleNamespace(kvm=True), memory_mib=64, host=described)
     lack = causes.Examiner(SimpleNamespace(plan=plan), snapshot()).lack_of_machine(console)
     assert reason in lack.reason if reason else lack is None

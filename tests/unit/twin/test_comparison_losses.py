@@ -22,9 +22,9 @@ from blackstart.twin.loss import (
     SERVICES,
     UNITS,
 )
-from tests.unit.support.ending import Ending
-from tests.unit.twin import parts, states
-from tests.unit.twin.states import DEAD, FAILED, RUNNING, baseline, snapshot
+from tests.support.common.matchers import Ending
+from tests.support.copies import twin_host, twin_states
+from tests.support.copies.twin_states import DEAD, FAILED, RUNNING, baseline, snapshot
 from tests.unit.twin.test_lacks import site
 
 USUAL = {UNITS, PORTS, CONTAINERS, NETWORK, MOUNTS, MODULES}
@@ -40,7 +40,7 @@ WITH_CUSTOM = snapshot().model_copy(update={"custom": {"a": Observed(source="", 
         (baseline(snapshot(answers={})), USUAL | {SERVICES}),
         (baseline(snapshot(answers={}), compare={"requests": False}), USUAL),
         (replace(baseline(), omit=["mounts"]), USUAL - {MOUNTS}),
-        (replace(baseline(), host=parts.host(architecture=ARM)), USUAL - {MODULES}),
+        (replace(baseline(), host=twin_host.host(architecture=ARM)), USUAL - {MODULES}),
     ],
 )
 def test_list_of_twin_checks_omits_those_that_are_disabled_or_have_no_baseline_data(
@@ -58,7 +58,7 @@ def test_blocked_port_is_reported_by_the_port_check_and_not_the_firewall_check(p
 
 
 def cron(unit):
-    return {"units": {**states.UNITS, "cron.service": unit}}
+    return {"units": {**twin_states.UNITS, "cron.service": unit}}
 
 
 def of_user(unit):
@@ -72,8 +72,8 @@ DISABLED = DEAD.model_copy(update={"file": "disabled"})
 
 
 def with_mount(kind):
-    mounts = {**states.MOUNTS, "/mnt": Mount(source="x:/a", type=kind)}
-    return {"units": {**states.UNITS, "mnt.mount": SHARE_UNIT}, "mounts": mounts}
+    mounts = {**twin_states.MOUNTS, "/mnt": Mount(source="x:/a", type=kind)}
+    return {"units": {**twin_states.UNITS, "mnt.mount": SHARE_UNIT}, "mounts": mounts}
 
 
 @pytest.mark.parametrize(
@@ -146,7 +146,7 @@ def test_missing_device_driver_is_ignored_because_the_twin_has_different_hardwar
 )
 def test_host_that_is_still_booting_is_reported_once(twin, unread):
     before = snapshot()
-    booting = Units(state="starting", units=states.UNITS)
+    booting = Units(state="starting", units=twin_states.UNITS)
     before = before.model_copy(update={"units": Observed(source="", value=booting)})
     found, _ = baseline(before).compare(snapshot(**twin))
     assert [it.subject for it in found] == ["host boot", *unread]

@@ -15,19 +15,19 @@ from blackstart.twin.guests.containers import Container
 from blackstart.twin.hosted import running_guests, split_tolerated
 from blackstart.twin.loss import GUESTS, NO_NAS, UPGRADE_INSTALLS, UPGRADE_KEEPS, Loss
 from blackstart.twin.upgrade import findings as upgrade_findings
-from tests.unit.twin import states
+from tests.support.copies import twin_states
 from tests.unit.twin.test_findings import BASELINE, EQUAL, trial
 
 VM = Guest(id="100", name="ha", is_vm=True, status="running", manager="proxmox")
 WEB = Guest(id="200", name="web", is_vm=False, status="running", manager="proxmox")
-HEALTHY = states.snapshot()
-BROKEN = states.snapshot(units=states.UNITS | {"cron.service": states.FAILED})
+HEALTHY = twin_states.snapshot()
+BROKEN = twin_states.snapshot(units=twin_states.UNITS | {"cron.service": twin_states.FAILED})
 NOT_STARTED = Loss(GUESTS, "100", "it does not start")
 
 
 def node(*guests, inside=HEALTHY):
     listed = {guest.key: guest for guest in guests}
-    state = states.snapshot(guests=(*listed,), hypervisor=Hypervisor(guests=listed))
+    state = twin_states.snapshot(guests=(*listed,), hypervisor=Hypervisor(guests=listed))
     return state.model_copy(update={"guest_states": {WEB.key: inside}})
 
 
@@ -39,7 +39,7 @@ def loss_in_container():
 
 def hypervisor_trial(*losses, booted=("ha",), tolerate=(), **more):
     entries = [{"path": path, "reason": "known", "until": "2999-01-01"} for path in tolerate]
-    baseline = states.baseline(node(VM, WEB), tolerate=entries)
+    baseline = twin_states.baseline(node(VM, WEB), tolerate=entries)
     reported, tolerated = split_tolerated(losses, baseline)
     return trial(
         *reported,
@@ -131,7 +131,7 @@ def test_permanent_running_guests_are_listed_by_name_or_by_id_if_the_name_is_amb
     changes, names
 ):
     guests = {VM.key: VM, WEB.key: WEB.model_copy(update=changes)}
-    assert [*running_guests(states.snapshot(hypervisor=Hypervisor(guests=guests)))] == names
+    assert [*running_guests(twin_states.snapshot(hypervisor=Hypervisor(guests=guests)))] == names
 
 
 @pytest.mark.parametrize("subject", ["300", "2000/cron.service"])
@@ -147,7 +147,7 @@ def test_loss_of_a_guest_is_tolerated_through_the_expiry_date_and_then_reported_
     clock = SimpleNamespace(now=lambda zone: datetime(2030, 1, day, tzinfo=zone))
     monkeypatch.setattr("blackstart.twin.hosted.datetime", clock)
     entry = {"path": "hosts/nas/guests/ha", "reason": "known", "until": "2030-01-01"}
-    reported, _ = split_tolerated([NOT_STARTED], states.baseline(node(VM), tolerate=[entry]))
+    reported, _ = split_tolerated([NOT_STARTED], twin_states.baseline(node(VM), tolerate=[entry]))
     expected = ["it does not start (tolerated until 2030-01-01)"] if is_expired else []
     assert [*map(describe, reported)] == expected
 

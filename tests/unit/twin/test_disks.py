@@ -13,7 +13,7 @@ import pytest
 from blackstart.errors import Unproven
 from blackstart.twin import blocks, reader, stored
 from blackstart.twin.reader import CHUNK
-from tests.unit.twin.parts import LocalStreams, cache_of, read, wait_until
+from tests.support.copies.twin_host import LocalStreams, cache_of, read, wait_until
 
 SIZE = 64 * CHUNK + 4096
 

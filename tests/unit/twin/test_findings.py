@@ -24,8 +24,8 @@ from blackstart.twin.loss import (
     Lack,
     Loss,
 )
-from tests.unit.support.ending import Ending
-from tests.unit.twin import states
+from tests.support.common.matchers import Ending
+from tests.support.copies import twin_states
 
 COMMAND = "blackstart verify --twin"
 MINOR = Lack("no sensor", minor=True)
@@ -33,8 +33,8 @@ PORT = Problem(part="ports", text="80 is closed", subject="80/tcp")
 UNIT = Problem(part="units", text="", subject="a")
 FAILED = Loss(UNITS, "a", "a has failed")
 WITH_PORT = replace(FAILED, problem=UNIT, consequences=(PORT,))
-BASELINE = states.baseline()
-EQUAL = BASELINE.compare(states.snapshot())[1]
+BASELINE = twin_states.baseline()
+EQUAL = BASELINE.compare(twin_states.snapshot())[1]
 CHECKS = {BOOTS, UNITS, PORTS, COMPLETE, RESEMBLES, UNCHANGED}
 
 
@@ -106,9 +106,9 @@ def test_twin_of_the_nfs_server_is_suggested_for_a_missing_mount_only_if_in_the_
     server, fix
 ):
     mounts = {"/mnt": Mount(source=f"{server}:/a", type="nfs4")}
-    nodes = states.SITE["nodes"] | {"store": {"address": "192.0.2.99"}}
-    baseline = states.baseline(states.snapshot(mounts=mounts), nodes=nodes)
-    (loss,) = baseline.compare(states.snapshot(mounts={}))[0]
+    nodes = twin_states.SITE["nodes"] | {"store": {"address": "192.0.2.99"}}
+    baseline = twin_states.baseline(twin_states.snapshot(mounts=mounts), nodes=nodes)
+    (loss,) = baseline.compare(twin_states.snapshot(mounts={}))[0]
     found = results(
         loss,
         expected=SimpleNamespace(baseline=baseline),
@@ -119,7 +119,7 @@ def test_twin_of_the_nfs_server_is_suggested_for_a_missing_mount_only_if_in_the_
 
 def test_twin_warnings_are_merged_into_one_finding_and_skipped_comparisons_are_listed_once():
     addresses = {f"192.0.2.{it}/24": Interface(name="eth0") for it in (10, 11, 12, 13)}
-    _, assessment = BASELINE.compare(states.snapshot(addresses=addresses, mounts=None))
+    _, assessment = BASELINE.compare(twin_states.snapshot(addresses=addresses, mounts=None))
     found = results(assessment=assessment)
     (warning,) = (it for it in found if it.check == UNCHANGED)
     assert (warning.problem, len(warning.evidence)) == (Ending("12/24...and 1 more"), 3)
@@ -187,15 +187,15 @@ def test_twin_summary_counts_the_boots_and_the_recovered_units_ports_and_routes(
 
 
 def test_evidence_of_a_passed_boot_has_the_reason_for_each_skipped_comparison():
-    _, assessment = BASELINE.compare(states.snapshot(mounts=None, routes=None))
+    _, assessment = BASELINE.compare(twin_states.snapshot(mounts=None, routes=None))
     (boots,) = results(assessment=assessment, compared={BOOTS})
     assert boots.evidence[1:] == (Ending("^not compared: ...exit 1"),) * 2
 
 
 def test_finding_of_a_twin_names_the_date_on_which_its_tolerance_expired():
     entry = {"path": "hosts/nas/units/cron.service", "reason": "known", "until": "2020-01-01"}
-    twin = states.snapshot(units=states.UNITS | {"cron.service": states.FAILED})
-    (loss,), _ = states.baseline(tolerate=[entry]).compare(twin)
+    twin = twin_states.snapshot(units=twin_states.UNITS | {"cron.service": twin_states.FAILED})
+    (loss,), _ = twin_states.baseline(tolerate=[entry]).compare(twin)
     assert results(loss)[0].problem == Ending("cron.service...(tolerated until 2020-01-01)")
 
 

@@ -8,12 +8,12 @@ import pytest
 from blackstart.errors import Unproven
 from blackstart.twin import emulator, generic_kernel, hardware
 from blackstart.twin.host import Disk, Nic, Root
-from tests.unit.twin import parts
+from tests.support.copies import twin_host
 
-PI = parts.host(
+PI = twin_host.host(
     architecture="aarch64",
     disks=(Disk("sda", 1 << 20, "uas"), Disk("mmcblk0", 1 << 20, "sdhci-iproc")),
-    nics=(Nic("end0", parts.MAC, "bcmgenet"),),
+    nics=(Nic("end0", twin_host.MAC, "bcmgenet"),),
     root=Root("/dev/mmcblk0p2", "btrfs", "/@ $(reboot)"),
     kernel_parameters=("console=serial0,115200", "root=PARTUUID=1-02", "systemd.mask=a.service"),
 )

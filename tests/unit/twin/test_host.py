@@ -15,7 +15,7 @@ from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS
 from blackstart.twin import hardware, host, nvram
 from blackstart.twin.segments import Wire, segments_of
-from tests.unit.twin import parts
+from tests.support.copies import twin_host
 
 MACHINE = """uid 0
 arch x86_64
@@ -179,7 +179,7 @@ def test_long_disk_serial_is_truncated_for_usb_but_kept_with_a_short_device_id_f
     driver, length
 ):
     serial = "6d09466047a1b2002a3f5c1e0b7d4e91"
-    described = parts.host(disks=[host.Disk("sda", 1 << 30, driver, serial=serial)])
+    described = twin_host.host(disks=[host.Disk("sda", 1 << 30, driver, serial=serial)])
     options = hardware.devices(described, [0]).arguments[-1].split(",")
     assert f"serial={serial[:length]}" in options
     assert (f"device_id={serial[:20]}" in options) is (length > 20)

@@ -38,8 +38,8 @@ from blackstart.twin.loss import (
     UNITS,
     Loss,
 )
-from tests.unit.twin import parts, states
-from tests.unit.twin.states import FAILED, RUNNING, snapshot
+from tests.support.copies import twin_host, twin_states
+from tests.support.copies.twin_states import FAILED, RUNNING, snapshot
 from tests.unit.twin.test_comparison import NFS, Twin, losses
 
 LOCAL, REMOTE = ("127.0.0.1:8101",), ("192.0.2.50:8123",)
@@ -74,9 +74,9 @@ def server(engine, path, **database):
 
 def explain(directory, before, journals, *, unanswered=(), **twin):
     plan = SimpleNamespace(
-        kernel=None, emulator=SimpleNamespace(kvm=False), memory_mib=64, host=parts.host()
+        kernel=None, emulator=SimpleNamespace(kvm=False), memory_mib=64, host=twin_host.host()
     )
-    machine = SimpleNamespace(plan=plan, network=parts.link(*unanswered))
+    machine = SimpleNamespace(plan=plan, network=twin_host.link(*unanswered))
     return Examiner(machine, before).explain(
         losses(before, **twin), Twin(directory, journals), "nas"
     )
@@ -278,7 +278,7 @@ def test_allowlist_entry_for_a_unit_also_covers_its_http_errors_until_the_entry_
     until, count
 ):
     entry = {"path": "hosts/nas/units/nginx.service", "reason": "being replaced", "until": until}
-    baseline = states.baseline(snapshot(answers=site(200)), tolerate=[entry])
+    baseline = twin_states.baseline(snapshot(answers=site(200)), tolerate=[entry])
     assert len(baseline.compare(snapshot(answers=site(502)))[0]) == count
 
 

@@ -13,9 +13,9 @@ from blackstart.twin import screen
 from blackstart.twin.console import Console
 from blackstart.twin.host import Disk, Nic
 from blackstart.twin.machine import Machine
+from tests.support.copies import twin_host
+from tests.support.copies.twin_host import boot_sector, cache_of, wait_until
 from tests.support.paths import ROOT
-from tests.unit.twin import parts
-from tests.unit.twin.parts import boot_sector, cache_of, wait_until
 
 PROMPT = "grub rescue> "
 
@@ -35,7 +35,10 @@ def image(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def booted(qemu, image):
-    with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
+    with (
+        cache_of(image) as cache,
+        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+    ):
         wait_for_prompt(machine)
         yield machine
 
@@ -56,7 +59,10 @@ def test_read_from_the_overlay_counts_as_boot_progress(qemu, image):
         assert not machine.has_stopped()  # although SeaBIOS resets once more after a reset
         return machine.bytes_read() > before
 
-    with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
+    with (
+        cache_of(image) as cache,
+        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+    ):
         wait_for_prompt(machine)
         before, from_host = machine.bytes_read(), cache.served
         machine.restart()
@@ -98,12 +104,12 @@ def test_qemu_accepts_every_kind_of_disk_and_nic(qemu, image):
         "wwn": "0x50014ee2b5e6f1a0",
     }
     disks = [Disk(f"sd{n}", 1 << 20, driver, **identity) for n, driver in enumerate(drivers)]
-    host = parts.host(nics=nics, disks=disks, segments=(), dmi={"product_name": "a,uuid=b"})
+    host = twin_host.host(nics=nics, disks=disks, segments=(), dmi={"product_name": "a,uuid=b"})
     with cache_of(image) as cache:
         cache.disks = disks
         cache.request = lambda _disk, *place, request=cache.request: request(0, *place)
         cache.read = lambda _disk, *place, read=cache.read: read(0, *place)
-        with Machine(parts.plan(qemu, host), cache) as machine:
+        with Machine(twin_host.plan(qemu, host), cache) as machine:
             wait_for_prompt(machine)
             places = dict(pci_places(machine.execute("query-pci")[0]["devices"]))
     assert [places[f"nic{n}"] for n in range(4)] == [(3, 0, 0), (4, 0, 1), (0, 31, 6), (9, 18, 0)]
@@ -121,7 +127,10 @@ def writes(machine):
 
 
 def test_twin_vm_stops_when_its_os_reboots_and_can_then_be_restarted(qemu, image):
-    with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
+    with (
+        cache_of(image) as cache,
+        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+    ):
         for _ in range(2):
             wait_for_prompt(machine)
             keys = [{"type": "qcode", "data": key} for key in ("ctrl", "alt", "delete")]
@@ -133,7 +142,10 @@ def test_twin_vm_stops_when_its_os_reboots_and_can_then_be_restarted(qemu, image
 
 
 def test_polling_a_twin_raises_unproven_when_its_qemu_has_died(qemu, image):
-    with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
+    with (
+        cache_of(image) as cache,
+        Machine(twin_host.plan(qemu, twin_host.host()), cache) as machine,
+    ):
         machine.process.kill()
         with pytest.raises(Unproven, match="QEMU has ended"):
             machine.has_stopped()

@@ -15,18 +15,18 @@ import pytest
 from blackstart.model.inventory import Inventory
 from blackstart.twin import packets, probes, tcp
 from blackstart.twin.network import MAC, Network
-from tests.unit.twin import parts
-from tests.unit.twin.parts import ADDRESS, CLIENT, GATEWAY
-from tests.unit.twin.states import snapshot
+from tests.support.copies import twin_host
+from tests.support.copies.twin_host import ADDRESS, CLIENT, GATEWAY
+from tests.support.copies.twin_states import snapshot
 
 SETUP = f"link set eth0 up\naddress add {ADDRESS}/24 dev eth0\nroute add default via {GATEWAY}\n"
-TWIN_MAC = bytes.fromhex(parts.MAC.replace(":", ""))
+TWIN_MAC = bytes.fromhex(twin_host.MAC.replace(":", ""))
 
 
 @contextmanager
 def kernel_peer(setup=SETUP):
     """Yield a network with a kernel behind it, and a function that evaluates Python there."""
-    with closing(Network(parts.host())) as network:
+    with closing(Network(twin_host.host())) as network:
         nic = network.nic_sockets["eth0"].fileno()
         script = [sys.executable, Path(__file__).with_name("peer.py"), str(nic), setup]
         with subprocess.Popen(
@@ -156,7 +156,7 @@ def dhcp(kind, requested=b""):
 
 
 def test_twin_gateway_replies_to_arp_only_for_its_own_address_on_the_hosts_vlan():
-    with closing(Network(parts.host(segments=(parts.segment(vlan=20),)))) as network:
+    with closing(Network(twin_host.host(segments=(twin_host.segment(vlan=20),)))) as network:
         send(network, who_has(GATEWAY))
         send(network, who_has(GATEWAY, vlan=30))
         send(network, who_has("192.0.2.50", vlan=20))
@@ -169,8 +169,8 @@ def test_twin_gateway_replies_to_arp_only_for_its_own_address_on_the_hosts_vlan(
 
 
 def test_twin_dhcp_server_offers_the_hosts_current_lease_and_rejects_other_addresses():
-    leased = parts.segment(lease=ip_interface(f"{ADDRESS}/24"))
-    with closing(Network(parts.host(segments=(leased,)))) as network:
+    leased = twin_host.segment(lease=ip_interface(f"{ADDRESS}/24"))
+    with closing(Network(twin_host.host(segments=(leased,)))) as network:
         send(network, dhcp(1))
         offer = receive(network)[42:]
         assert (offer[4:8], offer[16:20], offer[242]) == (b"wxyz", ip_address(ADDRESS).packed, 2)
@@ -180,7 +180,7 @@ def test_twin_dhcp_server_offers_the_hosts_current_lease_and_rejects_other_addre
 
 
 def test_twin_dhcp_server_makes_no_offer_when_the_host_has_a_static_address():
-    with closing(Network(parts.host())) as network:
+    with closing(Network(twin_host.host())) as network:
         send(network, dhcp(1))
         send(network, who_has(GATEWAY))
         assert receive(network)[12:14] == packets.ARP.to_bytes(2)
@@ -188,7 +188,7 @@ def test_twin_dhcp_server_makes_no_offer_when_the_host_has_a_static_address():
 
 def test_twin_network_handles_random_frames_without_crashing_or_opening_a_socket(monkeypatch):
     generator = random.Random(7)
-    with closing(Network(parts.host())) as network:
+    with closing(Network(twin_host.host())) as network:
         monkeypatch.setattr(socket.socket, "__init__", None)
         targets = [ip_address(it).packed for it in (GATEWAY, CLIENT, "127.0.0.1", "203.0.113.9")]
         for _ in range(600):
@@ -199,5 +199,5 @@ def test_twin_network_handles_random_frames_without_crashing_or_opening_a_socket
             )
             frame = packets.frame(MAC, TWIN_MAC, 0, packets.IPV4, bytes(packet))
             send(network, frame[: generator.choice([None, generator.randrange(1, 60)])])
-        parts.wait_until(lambda: network.frames == 600)
+        twin_host.wait_until(lambda: network.frames == 600)
         monkeypatch.undo()

@@ -23,13 +23,13 @@ from blackstart.twin.guests import survey
 from blackstart.twin.loss import BOOTS, COMPLETE, DATA, GUESTS, PORTS, SERVICES, UNCHANGED, UNITS
 from blackstart.twin.resources import Resources
 from blackstart.twin.upgrade.attribution import new_losses
-from tests.unit.twin import parts, states
-from tests.unit.twin.states import snapshot
+from tests.support.copies import twin_host, twin_states
+from tests.support.copies.twin_states import snapshot
 from tests.unit.twin.test_lacks import site
 from tests.unit.twin.test_verdict import decision
 
 HEALTHY = snapshot(answers=site(200), sysctls={"vm/swappiness": "10"})
-BROKEN = snapshot({**states.UNITS, "nginx.service": states.FAILED}, {}, answers={})
+BROKEN = snapshot({**twin_states.UNITS, "nginx.service": twin_states.FAILED}, {}, answers={})
 WARMING = snapshot(answers=site(503))
 
 
@@ -98,7 +98,7 @@ def run(monkeypatch, tmp_path):
             *((module, "time", twin) for module in (boot, console, trial)),
             (boot, "SshRunner", lambda _: twin),
             (trial, "Machine", twin.power_on),
-            (trial, "describe", lambda *_: parts.host()),
+            (trial, "describe", lambda *_: twin_host.host()),
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
             (trial.Trial, "_open_disks", lambda *_: cache),
@@ -107,12 +107,14 @@ def run(monkeypatch, tmp_path):
             (socket, "create_connection", lambda *_: pytest.fail("it connects to the real host")),
         ):
             monkeypatch.setattr(owner, name, value)
-        inventory = Inventory.model_validate(states.SITE | keys)
+        inventory = Inventory.model_validate(twin_states.SITE | keys)
         qemu = Emulator(("qemu",), OLDEST, kvm=kvm)
         settings = trial.Settings(
             inventory, lambda _: qemu, tmp_path, Resources(8192), boot_guests=boot_guests
         )
-        target = SshTarget(parts.ADDRESS, 22, "root", tmp_path / "key", tmp_path / "known_hosts")
+        target = SshTarget(
+            twin_host.ADDRESS, 22, "root", tmp_path / "key", tmp_path / "known_hosts"
+        )
         result = trial.Trial("nas", target, twin, settings)
         result.run()
         return result, list(findings(result, "verify"))

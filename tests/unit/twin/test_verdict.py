@@ -17,8 +17,8 @@ from blackstart.twin.findings import findings
 from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, NO_HARDWARE, NO_NETWORK, SLOW, UNITS, Loss
 from blackstart.twin.resources import Resources
 from blackstart.twin.trial import boot_until_confirmed
-from tests.unit.twin import parts
-from tests.unit.twin.states import SITE
+from tests.support.copies import twin_host
+from tests.support.copies.twin_states import SITE
 
 NGINX, APACHE, CRON = (Loss(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron"))
 TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
@@ -141,8 +141,8 @@ def test_invalid_twin_options_raise_a_usage_error(given, message):
 
 
 def test_twin_memory_is_limited_by_the_hosts_size_and_the_memory_available_locally():
-    big = parts.host(memory_mib=64000, used_mib=20000)
-    assert Resources(8192).memory_for(parts.host(memory_mib=960)) == 1024
+    big = twin_host.host(memory_mib=64000, used_mib=20000)
+    assert Resources(8192).memory_for(twin_host.host(memory_mib=960)) == 1024
     assert Resources(8192).memory_for(big) == 7680
     with pytest.raises(Unproven, match="only 700 MiB"):
         Resources(700).memory_for(big)

@@ -17,8 +17,7 @@ from blackstart.upgrades import downloads
 from blackstart.upgrades.downloads import fetch_package
 from blackstart.upgrades.model import Image, Package
 from blackstart.upgrades.registry import Engine, Reference, Repository, fetch_image
-from tests.unit.drivers.tls_server import Asked, Authority, Reply
-from tests.unit.upgrades.repositories import (
+from tests.support.servers.repositories import (
     DOCKER,
     OCI,
     Registry,
@@ -28,6 +27,7 @@ from tests.unit.upgrades.repositories import (
     trusted_certificate,
     web,
 )
+from tests.support.servers.tls_server import Asked, Authority, Reply
 
 BODY = b"a package " * 10_000
 LOGIN = "Basic " + b64encode(b"me:hunter22").decode()

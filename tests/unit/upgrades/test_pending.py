@@ -26,14 +26,14 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import unknown_record
 from blackstart.upgrades import collect as due
 from blackstart.upgrades.pending import PackageChange, PendingUpgrade, UpgradePlan
-from tests.looks import due as healthy
-from tests.looks.looking import Look
-from tests.unit.checks.calling import CHECKS, checks_in
-from tests.unit.checks.check_cases import EVERY, verdict
-from tests.unit.checks.host_boots import answers, saying, well
+from tests.support.checks import look_upgrades as healthy
+from tests.support.checks.check_cases import EVERY, verdict
+from tests.support.checks.check_runner import CHECKS, checks_in
+from tests.support.checks.host_boots import answers, saying, well
+from tests.support.checks.look_files import Look
+from tests.support.common import inline_pytest
+from tests.support.invariants.drill_evidence import site
 from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
-from tests.unit.invariants.site import site
-from tests.unit.support import inner
 
 NOW, NEXT = os.uname().release, "99.1.0-2-amd64"
 LAB = {"site": "lab", "domain": "lab.test", "nodes": {"a1": {"address": "192.0.2.11"}}}
@@ -369,8 +369,8 @@ def test_exemption_for_an_upgrade_check_is_not_flagged_unused_when_the_check_did
 
 CONFTEST = """
 import pytest
-from tests.looks.due import answers
-from tests.unit.checks.host_boots import well
+from tests.support.checks.look_upgrades import answers
+from tests.support.checks.host_boots import well
 from blackstart.collect.host import due
 
 @pytest.fixture(scope="session")
@@ -393,7 +393,7 @@ def test_pending_upgrade_checks_run_only_when_enabled_by_their_pytest_option(
     shutil.copy(CHECKS / "test_due_packages.py", pytester.path)
     words = ("--inventory", "lab.yaml", "--findings", "found.json", "--assert=plain")
     for more, expected in (((), set()), (("--due", "--due-lines=due.json"), {*DUE})):
-        inner.run(pytester, *words, *more)
+        inline_pytest.run(pytester, *words, *more)
         findings = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
         assert {(it.check, it.verdict) for it in findings} == {(it, "pass") for it in expected}
     assert json.loads((pytester.path / "due.json").read_text()) == {"a1": "no pending upgrades"}

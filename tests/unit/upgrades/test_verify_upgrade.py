@@ -21,8 +21,8 @@ from blackstart.upgrades.order import upgrade_order
 from blackstart.upgrades.report import GUEST_RUNS, Upgrading
 from blackstart.upgrades.rollback import HostReading, kernel_rollback, snapshot_rollback
 from blackstart.upgrades.store import STATES, KeptState, load_state
-from tests.unit.checks.calling import checks_in
-from tests.unit.cli.first_contact import typed
+from tests.support.checks.check_runner import checks_in
+from tests.support.vendors.pve_recorded_cluster import typed
 from tests.unit.hoststate.test_readers import site as site_with_guest
 from tests.unit.upgrades.test_system_state import (
     FAILED,

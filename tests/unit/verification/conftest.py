@@ -1,6 +1,6 @@
 import pytest
 
-from tests.unit.verification.home import scripted_home
+from tests.support.verify.scripted_host import scripted_home
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.cli import verify
 from blackstart.model.verdict import Verdict
-from tests.unit.verification.home import finding
+from tests.support.verify.scripted_host import finding
 
 
 def test_change_script_that_fails_in_a_vm_clone_is_no_go_without_affecting_later_runs(

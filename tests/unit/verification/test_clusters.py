@@ -7,9 +7,8 @@ from pathlib import Path
 from blackstart.loader.inventory import load
 from blackstart.model.cluster import Health
 from blackstart.monitoring import publish
+from tests.support.verify.scripted_host import DRILLS
 from tests.unit.clusters.building import cluster, member
-
-from .home import DRILLS
 
 
 def cluster_row(home):

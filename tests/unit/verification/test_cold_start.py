@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.cli import verify_reboot
 from blackstart.model.verdict import Verdict
-from tests.unit.verification.home import PHOTOS, finding
+from tests.support.verify.scripted_host import PHOTOS, finding
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.monitoring.watch.reboots import RebootDetector
 from blackstart.verification.previous_boot import PreviousBoot
+from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import unit, units
-from tests.unit.verification.home import NGINX, PHOTOS, finding
 from tests.unit.verification.test_observer import SETTLE_S, STARTUP_S, Host, snapshot
 
 

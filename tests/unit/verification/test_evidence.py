@@ -16,10 +16,10 @@ from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, Deficiency, Details
 from blackstart.verification.evidence import MAX_BOOTS, Evidence, apply_evidence, running_items
 from blackstart.verification.races import race_findings
+from tests.support.common.matchers import Ending
+from tests.support.verify.scripted_host import SITE, finding
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import engines, unit, units
-from tests.unit.support.ending import Ending
-from tests.unit.verification.home import SITE, finding
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 A, B, TWIN = "a.service", "b.service", "twin_runs_units"

@@ -8,7 +8,7 @@ from blackstart.model.finding import Severity
 from blackstart.model.observed import unknown_fact
 from blackstart.model.verdict import Verdict
 from blackstart.verification.fixes import with_sudo
-from tests.unit.verification.home import finding
+from tests.support.verify.scripted_host import finding
 
 
 @pytest.mark.parametrize(

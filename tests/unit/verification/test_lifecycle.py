@@ -12,8 +12,8 @@ from blackstart.reports.findings.book import findings_file
 from blackstart.reports.findings.deficiency import id_of
 from blackstart.reports.findings.drill_runs import finding_ids
 from blackstart.runtime.directories import DRILLS
-from tests.unit.verification.drilled_home import LINKS, Calendar, drilled_home
-from tests.unit.verification.home import NGINX, PHOTOS, UNITS
+from tests.support.verify.scripted_host import NGINX, PHOTOS, UNITS
+from tests.unit.verification.scheduled_host import LINKS, Calendar, drilled_home
 
 FORMER_ID = id_of(("test_node_reboot[nas]", "came-back", "nas"))
 

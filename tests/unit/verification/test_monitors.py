@@ -10,9 +10,9 @@ from ruamel.yaml import YAML
 from blackstart.model.monitor_results import INVARIANT, STEP, MonitorResults
 from blackstart.model.verdict import Judgement
 from blackstart.monitors.reader import MonitorReader
-from tests.unit.monitors.scripted import Rule, Stack, Target, declared
-from tests.unit.verification.drilled_home import Calendar, drilled_home
-from tests.unit.verification.home import NGINX, finding
+from tests.support.vendors.monitor_responses import Rule, Stack, Target, declared
+from tests.support.verify.scripted_host import NGINX, finding
+from tests.unit.verification.scheduled_host import Calendar, drilled_home
 
 BEFORE, AFTER = "verify --before reboot:nas", "verify --after reboot"
 PATH = "monitors/nas/login-nas"

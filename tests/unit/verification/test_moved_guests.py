@@ -5,7 +5,7 @@ import pytest
 from blackstart.hoststate.read import StateReader
 from blackstart.verification import stops
 from blackstart.verification.previous_boot import PreviousBoot
-from tests.unit.hoststate.guests.records import container, node
+from tests.support.states.hypervisor_states import container, node
 from tests.unit.hoststate.guests.test_compare import BROKEN, SERVING
 
 GUEST_PARTS = ("guests", "hypervisor", "guest_states")

@@ -19,8 +19,8 @@ from blackstart.verification.memory import (
 from blackstart.verification.neighbours import Neighbourhood
 from blackstart.verification.observation import HostObservation, ObservationRequest
 from blackstart.verification.previous_boot import PreviousBoot
-from tests.unit.support.ending import Ending
-from tests.unit.verification.home import PHOTOS
+from tests.support.common.matchers import Ending
+from tests.support.verify.scripted_host import PHOTOS
 from tests.unit.verification.test_evidence import boot, day
 
 

@@ -12,11 +12,11 @@ from blackstart.verification import reboots
 from blackstart.verification.memory import GoodState, HostMemory, NeighbourReboot, Snapshot
 from blackstart.verification.previous_boot import Boot, PreviousBoot
 from blackstart.verification.reboots import UNREAD_FOR, HostObserver, boot_budget_s
+from tests.support.common.matchers import Ending
+from tests.support.invariants.drill_evidence import site
+from tests.support.verify.scripted_host import SITE
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import unit, units
-from tests.unit.invariants.site import site
-from tests.unit.support.ending import Ending
-from tests.unit.verification.home import SITE
 
 NOW, SECOND = datetime(2030, 1, 1, tzinfo=UTC), timedelta(seconds=1)
 BUDGET_S, STARTUP_S, UNATTENDED_S = 300, 40, 50

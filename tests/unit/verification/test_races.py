@@ -19,7 +19,7 @@ from blackstart.monitoring.watch.twins import hosts_due_for_twin
 from blackstart.reports.findings.book import findings_file, read
 from blackstart.runtime.directories import DRILLS
 from blackstart.verification.status import read_site_status
-from tests.unit.verification.home import NGINX, PHOTOS, finding
+from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
 
 REDIS = "redis.service"
 REBOOT, COLD_START = "verify --before reboot:nas", "verify --before cold-start"

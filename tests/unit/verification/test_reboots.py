@@ -19,7 +19,7 @@ from blackstart.verification.previous_boot import (
     Boot,
     PreviousBoot,
 )
-from tests.unit.verification.home import NGINX, PHOTOS, VirtualTime
+from tests.support.verify.scripted_host import NGINX, PHOTOS, VirtualTime
 from tests.unit.verification.test_observer import NOW, snapshot
 
 

@@ -41,9 +41,9 @@ from blackstart.verification.memory import (
 )
 from blackstart.verification.record import HOST_FINDINGS, SiteRecord, findings_file_of_host
 from blackstart.verification.status import read_site_status, result_file
+from tests.support.common.matchers import Ending
+from tests.support.verify.scripted_host import SITE, finding
 from tests.unit.safety.test_journal_kinds import planned, write
-from tests.unit.support.ending import Ending
-from tests.unit.verification.home import SITE, finding
 from tests.unit.verification.test_evidence import TWIN, boot, day, failure, of_twin, stored
 from tests.unit.verification.test_observer import snapshot
 

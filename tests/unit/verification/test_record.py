@@ -25,8 +25,8 @@ from blackstart.reports.verify import acceptance_entries
 from blackstart.runtime.directories import DRILLS
 from blackstart.verification.evidence import Evidence
 from blackstart.verification.record import SiteRecord
-from tests.unit.reports.drill_directory import Story, make
-from tests.unit.verification.home import ENABLED, NGINX, PHOTOS, finding
+from tests.support.reports.drill_directory import Story, make
+from tests.support.verify.scripted_host import ENABLED, NGINX, PHOTOS, finding
 
 
 def decisions(home):

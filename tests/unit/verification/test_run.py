@@ -22,9 +22,9 @@ from blackstart.verification.memory import memory_file, read_memory
 from blackstart.verification.request import Twins, VerifyRequest
 from blackstart.verification.run import run_verify, save_result
 from blackstart.verification.status import read_site_status, result_file
+from tests.support.common.matchers import Ending
+from tests.support.verify.scripted_host import SITE, finding
 from tests.unit.hoststate.startup.test_dependencies import client
-from tests.unit.support.ending import Ending
-from tests.unit.verification.home import SITE, finding
 
 DRILLS, OWN = Path("drills"), Path("own")
 FAILS = finding("extra", Verdict.FAIL, "wrong")

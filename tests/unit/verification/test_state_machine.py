@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from tests.unit.verification.home import UNITS, scripted_home
+from tests.support.verify.scripted_host import UNITS, scripted_home
 
 WORDS = {0: "go", 1: "no-go", 3: "unproven"}
 units = st.sampled_from(UNITS)

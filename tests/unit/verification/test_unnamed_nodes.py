@@ -6,7 +6,7 @@ from blackstart.model.closed import ssh_none_cause
 from blackstart.model.verdict import Verdict
 from blackstart.verification.named import Named
 from blackstart.verification.observation import came_back_finding
-from tests.unit.model.appliance import two_nodes
+from tests.support.sites.appliance import two_nodes
 
 
 @pytest.mark.parametrize(("typed", "added"), [("root@a1", "root@a2"), ("192.0.2.11", "192.0.2.12")])

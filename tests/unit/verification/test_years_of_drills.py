@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from blackstart.model.finding import CAME_BACK
-from tests.unit.verification.drilled_home import LINKS, Calendar, drilled_home
-from tests.unit.verification.home import UNITS
+from tests.support.verify.scripted_host import UNITS
+from tests.unit.verification.scheduled_host import LINKS, Calendar, drilled_home
 
 units = st.sampled_from(UNITS)
 drifts = st.dictionaries(units, st.sampled_from(["disabled", "broken"]))

@@ -17,15 +17,15 @@ from blackstart.twin.blocks import BlockCache
 from blackstart.twin.loss import UNITS, Loss
 from blackstart.twin.machine import Machine
 from blackstart.twin.reader import Reader
-from tests.unit.twin import parts
-from tests.unit.twin.states import snapshot
+from tests.support.copies import twin_host
+from tests.support.copies.twin_states import snapshot
 
 real_boot, real_measure = worker.boot, worker.measure
 MEMORY_MIB = {"small": 64, "large": 1900}
 
 
 def describe(_runner, name):
-    return parts.host(memory_mib=MEMORY_MIB[name])
+    return twin_host.host(memory_mib=MEMORY_MIB[name])
 
 
 def measure(job, report):
@@ -36,10 +36,10 @@ def measure(job, report):
 def boot(job, report):
     """Boot for real. While the file ``hold`` exists, a twin stays in its first boot."""
     directory = job.records.parent
-    image = parts.boot_sector(directory / f"{job.name}.raw", "grub rescue> ")
+    image = twin_host.boot_sector(directory / f"{job.name}.raw", "grub rescue> ")
 
     def open_disks(_trial, host):
-        return BlockCache(Reader(parts.LocalStreams(), [str(image)]), host.disks, 1 << 30)
+        return BlockCache(Reader(twin_host.LocalStreams(), [str(image)]), host.disks, 1 << 30)
 
     def follow(self, kind, newer=None, original=trial.Trial.follow):
         record = {"host": job.name, "worker": os.getppid(), "process": os.getpid()}

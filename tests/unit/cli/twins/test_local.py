@@ -17,8 +17,8 @@ from blackstart.twin.change.model import Change
 from blackstart.twin.loss import SLOW, UNITS, Loss
 from blackstart.twin.trial import READING, Trial
 from blackstart.verification import run
-from tests.unit.twin.parts import wait_until
-from tests.unit.verification.home import finding, scripted_home
+from tests.support.copies.twin_host import wait_until
+from tests.support.verify.scripted_host import finding, scripted_home
 
 TIMEOUT_S = 60
 NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", cause="bad directive")

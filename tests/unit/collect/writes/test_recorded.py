@@ -21,7 +21,7 @@ from blackstart.model.fault_table import ShareScope
 from blackstart.model.inventory import NfsMount
 from blackstart.model.open_writes import ServerQuery, ShareProtocol
 from blackstart.preconditions.open_writes import Outage, WritesAtRisk
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 
 HERE = Path(__file__).parent
 LAPTOP = "198.51.100.7, which blackstart cannot read,"

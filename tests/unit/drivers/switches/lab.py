@@ -18,8 +18,8 @@ from blackstart.simulation.drivers import SimulatedPower
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.switches import SimulatedSwitch
 from blackstart.simulation.world import World
-from tests.simulation.site import site_of
-from tests.unit.faults.dark_site import whole
+from tests.support.sites.power_outage_site import whole
+from tests.support.sites.simulated import site_of
 
 SHELLY = {"shelly": {"address": "10.0.0.40"}}
 FENCE = {"fence": {"agent": "fence_apc", "options": {"ip": "10.0.0.41"}}}

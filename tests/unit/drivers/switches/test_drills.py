@@ -16,8 +16,8 @@ from blackstart.faults.reboot import power_cut
 from blackstart.faults.registry import reverter_of
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.simulation.switches import SimulatedSwitch
+from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
-from tests.unit.drivers.switches.plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 
 KINDS = {"plug": SHELLY, "fence": FENCE, "by-hand": BY_HAND}
 EVERY_KIND = pytest.mark.parametrize("switch", KINDS.values(), ids=KINDS)

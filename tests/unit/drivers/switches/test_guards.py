@@ -15,7 +15,7 @@ from blackstart.faults.reboot import power_cut
 from blackstart.model.circumstances import Route
 from blackstart.simulation.snapshot import observed
 from blackstart.simulation.switches import SimulatedSwitch
-from tests.simulation.site import circumstances_of
+from tests.support.sites.simulated import circumstances_of
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
 from tests.unit.safety.guarding import refusals, request_for
 

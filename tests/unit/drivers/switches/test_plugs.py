@@ -14,8 +14,7 @@ from blackstart.errors import NotOffered, Rejected, Unreachable
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.reach import State
 from tests.programs import needs
-from tests.unit.doctor.doctoring import contacts, declared, only
-from tests.unit.drivers.switches.plugs import (
+from tests.support.servers.smart_plugs import (
     OldTasmota,
     Plug,
     ShellyGen1,
@@ -24,6 +23,7 @@ from tests.unit.drivers.switches.plugs import (
     declare,
     serving,
 )
+from tests.support.sites.doctor_site import contacts, declared, only
 
 PASSWORD = "pä ss&word=1"
 EVERY_PLUG = pytest.mark.parametrize("model", [ShellyGen1, ShellyGen2, Tasmota])

@@ -16,13 +16,13 @@ from blackstart.faults.reboot import power_cut
 from blackstart.model.inventory import Attestation
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.reach import State
-from tests.unit.checks.calling import call, checks_in
-from tests.unit.checks.proxmox_cases import assert_red, assert_unproven, site
-from tests.unit.checks.proxmox_site import inventory
+from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.proxmox_cases import assert_red, assert_unproven, site
+from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
+from tests.support.sites.doctor_site import contacts, only
+from tests.support.sites.proxmox_site import inventory
 from tests.unit.collect.test_readiness import collector
-from tests.unit.doctor.doctoring import contacts, only
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, Lab
-from tests.unit.drivers.switches.plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 
 STAYING_OFF = [
     (ShellyGen1, {"default_state": "off"}),

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.hoststate.agent.behaviour_roles import count_writes
 from blackstart.hoststate.behaviour.history import with_history
-from tests.unit.hoststate.behaviour.hosts import APP, NOW, host, outcome, service
+from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
 from tests.unit.hoststate.behaviour.test_after_fault import AGE, ON_SHARE, after_fault
 
 PAUSED = {"log": [("An I/O error occurred, paused. [Errno 112] Host is down: '/mnt/a/x'", 731)]}

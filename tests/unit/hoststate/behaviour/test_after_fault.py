@@ -12,7 +12,7 @@ from blackstart.hoststate.agent.behaviour_blocked import find_blocked
 from blackstart.hoststate.fault_window import FaultWindow
 from blackstart.hoststate.model import Directory, Mount
 from blackstart.hoststate.onsets import with_onsets
-from tests.unit.hoststate.behaviour.hosts import APP, connected, holding, judge, outcome
+from tests.support.states.behaviour_states import APP, connected, holding, judge, outcome
 
 NAS = frozenset({"nas", "192.0.2.20"})
 READ_AT, AGE = 1000, 1000

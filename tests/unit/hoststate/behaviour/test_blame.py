@@ -6,7 +6,7 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.behaviour.templates import level_of, message_of, template_digest
 from blackstart.hoststate.logs import LONGEST_LINE, clean
 from blackstart.hoststate.model import DatabaseServer, Exchange, Question, ServiceReply
-from tests.unit.hoststate.behaviour.hosts import (
+from tests.support.states.behaviour_states import (
     APP,
     connected,
     host,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.corpus.recording import DIRECTORY, SUFFIX
-from tests.corpus.replay import LABELS, replay
+from tests.support.hosts.reboot_recordings import DIRECTORY, SUFFIX
+from tests.support.hosts.reboot_replay import LABELS, replay
 
 
 @pytest.mark.parametrize("name", LABELS)

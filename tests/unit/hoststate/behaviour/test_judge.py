@@ -9,7 +9,7 @@ from blackstart.hoststate.behaviour.history import with_history
 from blackstart.hoststate.behaviour.peers import observed_peers
 from blackstart.hoststate.model import Directory, Firewall, HostState, Listener, Mount, Ports
 from blackstart.model.inventory import Tolerance
-from tests.unit.hoststate.behaviour.hosts import (
+from tests.support.states.behaviour_states import (
     APP,
     DAY,
     MONTH,

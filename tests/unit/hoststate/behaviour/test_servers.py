@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Listener, Ports
-from tests.unit.hoststate.behaviour.hosts import APP, connected, host, outcome, service
+from tests.support.states.behaviour_states import APP, connected, host, outcome, service
 from tests.unit.hoststate.subjects.cases import unit, units
 
 SESSION, SOCKET, PEER = "session-3.scope", "/run/bridge.sock", "bridge.service"

@@ -7,7 +7,7 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.read import StateReader
 from blackstart.model.comparing import Comparing
 from blackstart.model.fixes import is_repair
-from tests.rights import need_namespaces
+from tests.support.common.privileges import need_namespaces
 from tests.unit.hoststate.clients.lab import PARTS, agent_with_engine, start_lab
 
 OUTAGES = {

@@ -11,7 +11,7 @@ from blackstart.hoststate.compare import compare, without_variation
 from blackstart.hoststate.guests.model import Screen
 from blackstart.hoststate.guests.png import to_ppm
 from blackstart.hoststate.guests.screenshots import needs_screenshot, read_screen, with_screen
-from tests.unit.hoststate.guests.records import (
+from tests.support.states.hypervisor_states import (
     BIOS,
     BOOTED,
     INITRAMFS,

@@ -19,10 +19,10 @@ from blackstart.invariants.came_back import HostRecord
 from blackstart.invariants.nothing_else_changed import differences_after_drill
 from blackstart.model.inventory import Tolerance
 from blackstart.model.observed import Observed, unknown_fact
-from tests.unit.hoststate.guests.records import BIOS, container, node, outcome, rebooted, vm
+from tests.support.invariants.drill_evidence import good
+from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
 from tests.unit.hoststate.states import LISTENER, nginx, state
 from tests.unit.hoststate.subjects.cases import boot, unit, units
-from tests.unit.invariants.site import good
 
 FAILED = Event(kind="failed", text="task qmstart: hookscript error")
 STOP = Event(kind="stopped", text="task qmstop by root@pam")

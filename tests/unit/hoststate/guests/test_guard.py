@@ -9,7 +9,7 @@ from blackstart.hoststate.assessment import assess
 from blackstart.model.inventory import Tolerance
 from blackstart.model.observed import Observed
 from blackstart.safety.guards.undeclared import _unhealthy_undeclared
-from tests.unit.hoststate.guests.records import BIOS, node, rebooted, vm
+from tests.support.states.hypervisor_states import BIOS, node, rebooted, vm
 
 
 @pytest.mark.parametrize("after", [vm(BIOS), vm(status="stopped")])

@@ -10,7 +10,7 @@ from blackstart.hoststate import remote
 from blackstart.hoststate.guests.model import Activity
 from blackstart.hoststate.guests.reader import AT_ONCE, HypervisorReader
 from blackstart.hoststate.guests.scope import GuestScope
-from tests.unit.hoststate.guests.records import BOOTED, container, vm
+from tests.support.states.hypervisor_states import BOOTED, container, vm
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.test_readers import site
 

@@ -13,7 +13,7 @@ from blackstart.hoststate.agent.behaviour_logs import read_pod_log
 from blackstart.hoststate.kubernetes.probe import api, main, manifests, node
 from blackstart.hoststate.kubernetes.reader import PROBE, NodeReader
 from blackstart.hoststate.remote import agent_modules
-from tests.unit.drivers.tls_server import Authority, Reply, serving
+from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.unit.hoststate.kubernetes.cluster import Cluster, ago
 
 

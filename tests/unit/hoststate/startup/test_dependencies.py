@@ -11,9 +11,9 @@ from blackstart.hoststate.startup.clients import clients_of
 from blackstart.hoststate.startup.dependencies import dependencies_of
 from blackstart.hoststate.startup.ordering import parse_ordering
 from blackstart.model.races import NETWORK
-from tests.unit.graph.sites import inputs
-from tests.unit.hoststate.behaviour.hosts import APP, connected, holding, host, service
-from tests.unit.hoststate.startup.hosts import DISK, REDIS, VPN, ordering, server
+from tests.support.sites.graph_sites import inputs
+from tests.support.states.behaviour_states import APP, connected, holding, host, service
+from tests.support.states.startup_states import DISK, REDIS, VPN, ordering, server
 
 INVENTORY = inputs().inventory
 PVE1, MAAS = str(INVENTORY.nodes["pve1"].address), str(INVENTORY.guests["maas"].address)

@@ -6,8 +6,8 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.startup.lost_races import Boot, read_lost_races, with_lost_races
 from blackstart.hoststate.startup.timeline import parse_timeline
 from blackstart.model.races import NETWORK
-from tests.unit.hoststate.behaviour.hosts import APP, NOW, connected, host, service
-from tests.unit.hoststate.startup.hosts import DISK, DNS, REDIS, VPN, journal, ordering, server
+from tests.support.states.behaviour_states import APP, NOW, connected, host, service
+from tests.support.states.startup_states import DISK, DNS, REDIS, VPN, journal, ordering, server
 from tests.unit.hoststate.subjects.cases import engines
 
 REFUSED = "app: could not connect to Redis at 127.0.0.1:6379: Connection refused"

@@ -14,7 +14,7 @@ from blackstart.hoststate.storage.health import SECTION
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS
 from blackstart.verification.fixes import with_sudo
-from tests.unit.hoststate.behaviour.hosts import holding, host, service
+from tests.support.states.behaviour_states import holding, host, service
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import boot, unit, units
 

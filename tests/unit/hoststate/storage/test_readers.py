@@ -11,7 +11,7 @@ from blackstart.hoststate.behaviour.model import Behaviour, LoggedError, Service
 from blackstart.hoststate.behaviour.templates import mentions_in
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import Directory, Mount
-from tests.simulation.inventories import small_site
+from tests.support.sites.inventories import small_site
 from tests.unit.hoststate.states import state
 
 POINT, OWNER = "/mnt/music", "jukebox.service"

@@ -8,8 +8,8 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import EngineContainer, System, Unit, Units
 from blackstart.hoststate.subject import Output
+from tests.support.common.matchers import Ending
 from tests.unit.hoststate.states import state
-from tests.unit.support.ending import Ending
 
 
 def _expect(kind):

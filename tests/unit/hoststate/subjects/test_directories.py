@@ -4,6 +4,7 @@ from blackstart.hoststate.agent.walk import MOST_DATABASES
 from blackstart.hoststate.model import DatabaseServer, Directory, Mount, NetworkMount
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.directories import DIRECTORIES, LEAST_BYTES
+from tests.support.common.matchers import Ending
 from tests.unit.hoststate.subjects.cases import (
     case,
     counted,
@@ -14,7 +15,6 @@ from tests.unit.hoststate.subjects.cases import (
     units,
     warning,
 )
-from tests.unit.support.ending import Ending
 
 MIB = LEAST_BYTES
 RESTART = "systemctl restart app.service"

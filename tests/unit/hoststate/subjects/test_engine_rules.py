@@ -8,7 +8,7 @@ from blackstart.hoststate.model import Container, EngineContainer, Interface, Li
 from blackstart.hoststate.subjects.firewall_engines import is_docker_rule
 from blackstart.hoststate.subjects.firewall_rules import parse_firewall
 from blackstart.model.fixes import until_next_boot
-from tests.unit.hoststate.fake_host import BRIDGE, Program
+from tests.support.hosts.fake_processes import BRIDGE, Program
 from tests.unit.hoststate.states import rules, state
 
 LOOPBACK = "-A PREROUTING -d 127.0.0.1/32 ! -i lo -p tcp -m tcp --dport 3000 -j DROP"

@@ -8,10 +8,10 @@ from blackstart.hoststate.subjects.custom import LONGEST_VALUE, custom_subject
 from blackstart.hoststate.subjects.jails import JAILS
 from blackstart.hoststate.subjects.previous_boot import KILLED, killed_section
 from blackstart.model.observed import Observed
+from tests.support.common.matchers import Ending
 from tests.unit.collect.local import LocalRunner, tool
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import boot, case, lost, parse, table, warning
-from tests.unit.support.ending import Ending
 
 
 def daemon(**fields):

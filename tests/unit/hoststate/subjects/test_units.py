@@ -17,6 +17,7 @@ from blackstart.hoststate.model import (
 from blackstart.hoststate.subject import Unknown
 from blackstart.hoststate.subjects.owners import may_be_stopped
 from blackstart.hoststate.subjects.units import UNITS, USER_UNITS, should_stay_active
+from tests.support.common.matchers import Ending
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import (
     Case,
@@ -33,7 +34,6 @@ from tests.unit.hoststate.subjects.cases import (
     unread,
     warning,
 )
-from tests.unit.support.ending import Ending
 
 MANAGER = ("Now=100", "SystemState=starting", "UserspaceTimestamp=Thu 1970-01-01 00:00:10 UTC", "")
 

@@ -7,8 +7,8 @@ import pytest
 from blackstart.twin.coverage import assess_twin
 from blackstart.twin.findings import findings, summary
 from blackstart.twin.loss import CLAIMS, COMPLETE
+from tests.support.copies.twin_states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
 from tests.unit.twin.blame.twin import NAS, Program, connect
-from tests.unit.twin.states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
 from tests.unit.twin.test_verdict import decision
 
 NODES = SITE["nodes"] | {"broker": {"address": NAS}}

@@ -9,7 +9,7 @@ from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.blame.usage import Held, Peer, Usage
 from blackstart.twin.judge import no_login
 from blackstart.twin.loss import BOOTS
-from tests.unit.twin.states import FAILED, UNITS, baseline, snapshot
+from tests.support.copies.twin_states import FAILED, UNITS, baseline, snapshot
 
 NGINX, CRON = UNITS
 HELD = Held(frozenset({"/dev/zigbee"}), frozenset({"/mnt/a"}), frozenset({Peer("192.0.2.50", 80)}))

@@ -17,8 +17,8 @@ from blackstart.twin.blame.examiner import Examiner
 from blackstart.twin.blame.live import LiveHost
 from blackstart.twin.blame.usage import Usage
 from blackstart.twin.judge import excuse_late
-from tests.unit.twin import parts
-from tests.unit.twin.states import FAILED, RUNNING, baseline, snapshot
+from tests.support.copies import twin_host
+from tests.support.copies.twin_states import FAILED, RUNNING, baseline, snapshot
 
 NAS, RESOLVER = "192.0.2.50", "192.0.2.53"
 HOST_RESOLVES = {"nas.lan": (NAS,), "example.org": ("203.0.113.5",)}
@@ -67,7 +67,7 @@ PROGRAMS = {
 
 
 def packet(protocol, remote, payload, *, outgoing=True):
-    ends = [ip_address(it).packed for it in (parts.ADDRESS, remote)][:: 1 if outgoing else -1]
+    ends = [ip_address(it).packed for it in (twin_host.ADDRESS, remote)][:: 1 if outgoing else -1]
     header = struct.pack("!BxH5xB2x4s4s", 0x45, 20 + len(payload), protocol, *ends)
     return outgoing, header + payload
 
@@ -183,10 +183,10 @@ class Twin:
             record,
         )
         plan = SimpleNamespace(
-            kernel=None, emulator=SimpleNamespace(kvm=True), memory_mib=32, host=parts.host()
+            kernel=None, emulator=SimpleNamespace(kvm=True), memory_mib=32, host=twin_host.host()
         )
         cache = SimpleNamespace(changed=list)
-        machine = SimpleNamespace(plan=plan, network=parts.link(*dropped), cache=cache)
+        machine = SimpleNamespace(plan=plan, network=twin_host.link(*dropped), cache=cache)
         return Examiner(machine, before, live)
 
     def explain(self, programs, host=None, twin=None, **evidence):

@@ -9,9 +9,9 @@ import pytest
 from blackstart.errors import Unproven
 from blackstart.twin.change import diagnosis, downloads, runs
 from blackstart.twin.change.model import Change
-from tests.unit.twin.parts import wait_until
+from tests.support.copies.twin_host import wait_until
+from tests.support.servers.repositories import Registry
 from tests.unit.twin.upgrade.conftest import system  # noqa: F401 - a fixture
-from tests.unit.upgrades.repositories import Registry
 
 
 @pytest.fixture

@@ -22,9 +22,9 @@ import pytest
 from blackstart.errors import Refusal
 from blackstart.twin.change import client_files, runs, sandbox, seccomp
 from tests import programs
-from tests.unit.drivers import sshd
-from tests.unit.twin import parts
-from tests.unit.twin.parts import wait_until
+from tests.support.copies import twin_host
+from tests.support.copies.twin_host import wait_until
+from tests.support.servers import sshd
 
 pytestmark = programs.needs("ssh", "sshd", "ssh-agent", "ssh-add")
 CHANGE = "'touch $DISK/changed'"
@@ -62,14 +62,14 @@ class Site:
         self.ssh = f"{self.ssh_without_key} -i {self.host.key}"
 
     def connect(self, address, port, timeout_s):
-        assert (address, port) == (parts.ADDRESS, 22)
+        assert (address, port) == (twin_host.ADDRESS, 22)
         return socket.create_connection(("127.0.0.1", self.servers["twin"].port), timeout_s)
 
     @contextmanager
     def started(self, command):
-        baseline = SimpleNamespace(host=parts.host())
+        baseline = SimpleNamespace(host=twin_host.host())
         twin = SimpleNamespace(
-            name="nas", target=self.target, address=parts.ADDRESS, port=22, baseline=baseline
+            name="nas", target=self.target, address=twin_host.ADDRESS, port=22, baseline=baseline
         )
         with runs.command(command, self, twin, (), print) as run:
             yield run
@@ -107,13 +107,13 @@ def test_sandboxed_ssh_to_the_hosts_address_changes_the_twin_instead_of_the_host
 
 
 def test_sandboxed_ssh_to_any_name_or_address_of_the_host_reaches_the_twin(site):
-    places = ("$BLACKSTART_TWIN", "nas.lan", "files.example.org", f"-p 22 {parts.ADDRESS}")
+    places = ("$BLACKSTART_TWIN", "nas.lan", "files.example.org", f"-p 22 {twin_host.ADDRESS}")
     run = site.run(" && ".join(f"{site.ssh} {it} 'echo $DISK'" for it in places))
     assert [*run.output] == [str(site.directory / "twin")] * len(places)
 
 
 def test_sandboxed_ssh_to_a_host_without_a_twin_fails(site):
-    site.target = replace(site.target, address=parts.ADDRESS, port=22)
+    site.target = replace(site.target, address=twin_host.ADDRESS, port=22)
     run = site.run(f"{site.ssh} 127.0.0.1 {CHANGE}")
     assert (run.exit_code, run.has_reached_twin) == (255, False)
 
@@ -127,7 +127,7 @@ def test_change_sandbox_has_loopback_but_no_routes_and_no_proxy_variable(site, m
 
 
 def test_sandboxed_ssh_cannot_reach_the_real_host_through_a_jump_host(site):
-    site.target = replace(site.target, address=parts.ADDRESS, port=22)
+    site.target = replace(site.target, address=twin_host.ADDRESS, port=22)
     command = f"{site.ssh} -o ProxyCommand='{site.ssh} -W %h:%p 127.0.0.1' 127.0.0.1 {CHANGE}"
     site.prove_it_leads_to_the_host(command)
     assert site.run(command).exit_code == 255

@@ -21,8 +21,8 @@ from blackstart.twin.change import trial as module
 from blackstart.twin.change.model import APPLIES, BOOTS, CLAIMS, KEEPS, LOGIN, Change
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.loss import NETWORK
-from tests.unit.twin import parts
-from tests.unit.twin.states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
+from tests.support.copies import twin_host
+from tests.support.copies.twin_states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
 from tests.unit.twin.test_verdict import decision
 
 HEALTHY = snapshot(files={"/etc/network/interfaces": "1"})
@@ -43,12 +43,14 @@ class Scripted(module.ChangeTrial):
         super().__init__("nas", None, None, settings, change=change, echo=print)
         self.state, self.changed, self.later, self.run = before, changed, list(boots), run
         self.script, self.stopped = script, ""
-        self.expected = Expected("nas", None, parts.ADDRESS, 22, True, baseline(HEALTHY), (), 0, 0)
+        self.expected = Expected(
+            "nas", None, twin_host.ADDRESS, 22, True, baseline(HEALTHY), (), 0, 0
+        )
         self.last, self.logged_in = self.compare(before), True
         self.losses = list(self.last.losses)
         self.machine = SimpleNamespace(
-            plan=parts.plan(Emulator(("qemu",), OLDEST, kvm=True), parts.host()),
-            network=parts.link(*script.get("dropped_before", ())),
+            plan=twin_host.plan(Emulator(("qemu",), OLDEST, kvm=True), twin_host.host()),
+            network=twin_host.link(*script.get("dropped_before", ())),
             has_stopped=lambda: bool(self.stopped),
             restart=lambda: setattr(self, "stopped", ""),
             shutdown_reason=script.get("stops"),

@@ -5,7 +5,7 @@ import json
 from blackstart.drivers.sections import SectionOutput
 from blackstart.twin.frozen import layout
 from blackstart.twin.host import Disk
-from tests.unit.twin.parts import host
+from tests.support.copies.twin_host import host
 
 MIB = 1 << 20
 EXTENT = 4 * MIB

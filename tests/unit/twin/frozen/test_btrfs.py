@@ -15,7 +15,7 @@ from blackstart.twin.frozen.disks import Disks
 from blackstart.twin.frozen.layout import Place
 from blackstart.twin.frozen.steps import TakeBtrfsSnapshots
 from blackstart.twin.reader import LARGEST_READ, Reader
-from tests.unit.twin.parts import LocalStreams
+from tests.support.copies.twin_host import LocalStreams
 
 pytestmark = pytest.mark.skipif(
     os.geteuid() != 0

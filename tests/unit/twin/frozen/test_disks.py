@@ -10,7 +10,7 @@ from blackstart.errors import Unproven
 from blackstart.twin.frozen import zfs
 from blackstart.twin.frozen.disks import Disks, Redirected, Saved
 from blackstart.twin.reader import CHUNK, Reader, digest
-from tests.unit.twin.parts import LocalStreams
+from tests.support.copies.twin_host import LocalStreams
 
 SIZE = 8 * CHUNK
 

@@ -21,8 +21,8 @@ from blackstart.safety.lease import hold_site_lock
 from blackstart.safety.open_faults import open_faults
 from blackstart.twin import frozen
 from blackstart.twin.frozen import holding, planning
+from tests.support.copies.twin_host import LocalStreams, wait_until
 from tests.unit.twin.frozen.storage import EXTENT, HOST, MIB, PARTITION, SIZE, SPLIT_ROOT, layout_of
-from tests.unit.twin.parts import LocalStreams, wait_until
 
 VOLUME = PARTITION + MIB
 TODAY = datetime.now(UTC).date()

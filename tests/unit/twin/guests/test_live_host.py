@@ -12,7 +12,7 @@ from blackstart.drivers.sections import SectionOutput, ShellFile
 from blackstart.model.comparing import Comparing
 from blackstart.twin.guests import answers, images, survey
 from blackstart.twin.guests.answers import Presence
-from tests.unit.collect.shell_text import commands
+from tests.support.common.shell_parser import commands
 from tests.unit.twin.guests.definitions import MAC, libvirt_vm
 
 READ_ONLY = re.compile(

@@ -17,11 +17,11 @@ from blackstart.twin.guests.answers import Answers
 from blackstart.twin.guests.appliance import Watch
 from blackstart.twin.machine import Machine
 from blackstart.twin.reader import Reader
+from tests.support.copies import twin_host
+from tests.support.copies.twin_host import boot_sector, wait_until
 from tests.support.paths import ROOT
 from tests.unit.collect.local import LocalRunner
-from tests.unit.twin import parts
 from tests.unit.twin.guests.definitions import BRIDGE, disk, libvirt_vm, proxmox_vm
-from tests.unit.twin.parts import boot_sector, wait_until
 from tests.unit.twin.test_machine import is_running
 
 pytestmark = pytest.mark.skipif(not shutil.which("qemu-img"), reason="needs qemu-img")
@@ -46,7 +46,7 @@ def found(vm):
 
 @contextmanager
 def cache_for(guest):
-    reader = Reader(parts.LocalStreams(), guest.paths)
+    reader = Reader(twin_host.LocalStreams(), guest.paths)
     with closing(BlockCache(reader, guest.files, 1 << 30)) as cache:
         yield cache
 
@@ -54,7 +54,7 @@ def cache_for(guest):
 @contextmanager
 def booted(qemu, vm):
     guest = found(vm)
-    plan = guest.plan(sibling.as_host(vm, Answers(), parts.host()), qemu, 64, 1)
+    plan = guest.plan(sibling.as_host(vm, Answers(), twin_host.host()), qemu, 64, 1)
     with cache_for(guest) as cache, Machine(plan, cache) as machine:
         yield machine
 
@@ -161,11 +161,11 @@ def test_libvirt_guest_boots_from_each_kind_of_disk(qemu, overlay, machine, bus,
 
 def test_guest_image_reader_returns_data_appended_after_the_image_was_opened(overlay):
     with cache_for(found(libvirt_vm(disk(overlay, "qcow2")))) as cache:
-        parts.read(cache, 0, 512)
+        twin_host.read(cache, 0, 512)
         with overlay.open("r+b") as file:
             file.seek(8 << 20)
             file.write(b"new")
-        assert parts.read(cache, 8 << 20, 512) == b"new".ljust(512, b"\0")
+        assert twin_host.read(cache, 8 << 20, 512) == b"new".ljust(512, b"\0")
 
 
 def test_backing_file_in_a_qcow2_header_is_ignored_when_the_disk_is_declared_as_raw(overlay):

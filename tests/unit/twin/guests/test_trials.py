@@ -12,7 +12,7 @@ from blackstart.twin.guests import answers, trials
 from blackstart.twin.guests.images import Layer
 from blackstart.twin.guests.sibling import Sibling
 from blackstart.twin.loss import UNITS
-from tests.unit.twin import parts
+from tests.support.copies import twin_host
 from tests.unit.twin.guests.definitions import libvirt_vm
 from tests.unit.twin.test_trial import BROKEN, HEALTHY, ScriptedTwin, run  # noqa: F401
 
@@ -23,8 +23,8 @@ from tests.unit.twin.test_trial import BROKEN, HEALTHY, ScriptedTwin, run  # noq
 def boot_guest(run, monkeypatch, tmp_path):
     """Boot a declared guest whose twin has ``state``, after the healthy twin of its node."""
 
-    def boot_guest(state, describe=lambda *_: parts.host()):
-        vm = replace(libvirt_vm(), nics=parts.host().nics)
+    def boot_guest(state, describe=lambda *_: twin_host.host()):
+        vm = replace(libvirt_vm(), nics=twin_host.host().nics)
         declared = {"node": "nas", "address": "192.0.2.21", "mac": vm.nics[0].mac, "ssh": True}
         twin = ScriptedTwin(lambda _: HEALTHY)
         node, _ = run(twin, guests={"web": declared})

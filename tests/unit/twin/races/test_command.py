@@ -13,9 +13,9 @@ from blackstart.twin.loss import RESEMBLES, Lack, Loss
 from blackstart.twin.races.search import Search
 from blackstart.twin.races.trial import RaceTrial
 from blackstart.twin.trial import Trial
-from tests.unit.twin.races import world
-from tests.unit.twin.races.world import APP, REDIS
-from tests.unit.verification.home import scripted_home
+from tests.support.copies import boot_race_model
+from tests.support.copies.boot_race_model import APP, REDIS
+from tests.support.verify.scripted_host import scripted_home
 
 RACE = "app.service does not recover if redis.service starts 45 s late"
 
@@ -38,7 +38,9 @@ def home(tmp_path, monkeypatch):
 @pytest.fixture
 def model(monkeypatch):
     """Replace the delayed boots with a model of a host that has one race."""
-    host = world.World(world.home(uses=[(APP, REDIS)], gaps=("/mnt/nas",)), {(APP, REDIS)})
+    host = boot_race_model.World(
+        boot_race_model.home(uses=[(APP, REDIS)], gaps=("/mnt/nas",)), {(APP, REDIS)}
+    )
     monkeypatch.setattr(
         RaceTrial, "_prepare", lambda self: setattr(self, "_search", Search(host.topology))
     )

@@ -9,7 +9,7 @@ from blackstart.model.races import NETWORK
 from blackstart.twin.races.fixes import UNITS, propose_fixes
 from blackstart.twin.races.model import Failure, Kind, Provider
 from blackstart.verification.fixes import with_sudo
-from tests.unit.twin.races.world import APP, DISK, DNS, REDIS, VPN, home
+from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN, home
 
 EXITED, STILL_RUNS = Failure("failed", gave_up_s=1), Failure("not connected")
 WEB, DB = "container shop/web", "container shop/db"

@@ -9,8 +9,8 @@ from blackstart.errors import Unproven
 from blackstart.hoststate.startup.timeline import Attempt, Timeline
 from blackstart.model.races import NETWORK
 from blackstart.twin.races.holds import SH, Journal
-from tests.unit.twin.parts import wait_until
-from tests.unit.twin.races.world import APP, REDIS, home
+from tests.support.copies.boot_race_model import APP, REDIS, home
+from tests.support.copies.twin_host import wait_until
 
 DB = "container shop/db"
 TOPOLOGY = home(containers={DB: "db"}, managers={DB: "docker.service"})

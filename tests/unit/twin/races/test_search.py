@@ -10,7 +10,7 @@ from blackstart.model.races import NETWORK, RaceTest
 from blackstart.twin.races import report
 from blackstart.twin.races.model import Failure
 from blackstart.twin.races.search import Search
-from tests.unit.twin.races.world import (
+from tests.support.copies.boot_race_model import (
     APP,
     DISK,
     DNS,

@@ -12,9 +12,9 @@ from blackstart.model.races import NETWORK
 from blackstart.twin.races.model import Kind, Round
 from blackstart.twin.races.observe import Control, consumer_of
 from blackstart.twin.races.survey import SH, Survey
-from tests.unit.hoststate.behaviour import hosts
-from tests.unit.twin.races.world import APP, DISK, DNS, REDIS, VPN
-from tests.unit.twin.states import FAILED, MOUNTS, RUNNING, baseline, snapshot
+from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN
+from tests.support.copies.twin_states import FAILED, MOUNTS, RUNNING, baseline, snapshot
+from tests.support.states import behaviour_states
 
 API = "api.service"
 ONESHOT = Unit(active="active", sub="exited", file="enabled", type="oneshot", local=True)
@@ -105,7 +105,7 @@ def test_running_service_is_a_possible_race_if_a_delay_makes_it_log_an_error_onc
 ):
     def boot(boot_id, times):
         log = [("No data found on the drive", *times)] if times else []
-        return hosts.host({APP: hosts.service(log=log)}, boot_id)
+        return behaviour_states.host({APP: behaviour_states.service(log=log)}, boot_id)
 
     control = Control.of(replace(baseline(), state=boot("host", ())), boot("twin", ordinary), ())
     losses, result = control.baseline.compare(boot("delayed", delayed))

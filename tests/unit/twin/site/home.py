@@ -14,7 +14,7 @@ from blackstart.twin.site.inventory import twin_inventory
 from blackstart.twin.site.layout import lay_out
 from blackstart.twin.site.plan import Options, SitePlan
 from blackstart.twin.site.survey import Original, Survey
-from tests.unit.twin import parts, states
+from tests.support.copies import twin_host, twin_states
 
 TEXT = """
 site: home
@@ -50,7 +50,10 @@ metrics: /var/lib/prometheus/home.prom
 ups: {host: nas, name: ups}
 """
 HOME = parse(TEXT, "home.yaml")
-MEDIA = {**states.MOUNTS, "/mnt/media": states.Mount(source="192.0.2.20:/media", type="nfs4")}
+MEDIA = {
+    **twin_states.MOUNTS,
+    "/mnt/media": twin_states.Mount(source="192.0.2.20:/media", type="nfs4"),
+}
 
 
 def segment(address, vlan=0, nic="eth0", router=None, leased=False):
@@ -60,17 +63,17 @@ def segment(address, vlan=0, nic="eth0", router=None, leased=False):
     return Segment(nic, mac, (Wire(nic, vlan),), (own,), gateways, router, own if leased else None)
 
 
-def host(*segments, client=parts.CLIENT, **changes):
+def host(*segments, client=twin_host.CLIENT, **changes):
     nics = {wire.nic: Nic(wire.nic, it.mac, "virtio_net") for it in segments for wire in it.wires}
     login = Login(client, str(segments[0].addresses[0].ip), 22)
     fields = {"login": login, "name_servers": ("192.0.2.53", "192.0.2.1", "9.9.9.9")}
-    return parts.host(segments=segments, nics=tuple(nics.values()), **fields | changes)
+    return twin_host.host(segments=segments, nics=tuple(nics.values()), **fields | changes)
 
 
 def originals():
     def node(address, snapshot=None, **fields):
         described = host(segment(f"{address}/24", router="192.0.2.1", leased=True))
-        return Original(snapshot or states.snapshot(), host=described, **fields)
+        return Original(snapshot or twin_states.snapshot(), host=described, **fields)
 
     guests = {
         name: RunningGuest("virsh-lxc", (name,), name, (it.mac,))
@@ -79,11 +82,11 @@ def originals():
     servers = {"/mnt/media": ip_address("192.0.2.20")}
     return {
         "hv": node(
-            "192.0.2.10", states.snapshot(mounts=MEDIA), guests=guests, mount_servers=servers
+            "192.0.2.10", twin_states.snapshot(mounts=MEDIA), guests=guests, mount_servers=servers
         ),
         "nas": node("192.0.2.20"),
-        "infra": Original(states.snapshot(addresses={})),
-        "web": Original(states.snapshot(addresses={}), is_leased=True),
+        "infra": Original(twin_states.snapshot(addresses={})),
+        "web": Original(twin_states.snapshot(addresses={}), is_leased=True),
     }
 
 

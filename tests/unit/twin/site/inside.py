@@ -15,7 +15,7 @@ import dns.query
 from blackstart.twin import packets, screen
 from blackstart.twin.site import sandbox, substitutes, uplink
 from blackstart.twin.site.running import running_twins
-from tests.unit.twin.parts import wait_until
+from tests.support.copies.twin_host import wait_until
 
 
 def attempt(family, address):

@@ -10,7 +10,7 @@ from blackstart.errors import Unproven
 from blackstart.twin.host import Disk
 from blackstart.twin.reader import CHUNK, GREETING, LARGEST_READ, REQUEST, Reader, digest
 from blackstart.twin.site import disk_relay
-from tests.unit.twin.parts import LocalStreams
+from tests.support.copies.twin_host import LocalStreams
 
 SIZE = 4 << 20
 DISKS = [Disk("vda", SIZE, "virtio_blk")]

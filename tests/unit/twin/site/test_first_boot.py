@@ -23,12 +23,12 @@ from blackstart.twin.blame.usage import Held, Usage
 from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
-from tests.unit.twin import parts, states
+from tests.support.copies import twin_host, twin_states
 from tests.unit.twin.site import home
 from tests.unit.twin.test_lacks import site as web_site
 
 APP = Container(name="app", image="app", image_id="1", status="running", age_s=500)
-SMARTD = {**states.UNITS, "smartd.service": states.RUNNING}
+SMARTD = {**twin_states.UNITS, "smartd.service": twin_states.RUNNING}
 
 
 class Booted:
@@ -80,7 +80,7 @@ class Booted:
         process = SimpleNamespace(poll=lambda: None)
         machines = {
             name: SimpleNamespace(
-                plan=it, cache=cache, process=process, overlays=[], network=parts.link()
+                plan=it, cache=cache, process=process, overlays=[], network=twin_host.link()
             )
             for name, it in plan.machines.items()
         }
@@ -152,8 +152,8 @@ def test_drills_run_without_warnings_when_the_twins_first_boot_matches_the_real_
 @pytest.mark.parametrize(
     ("broken", "state", "command", "text"),
     [
-        ("hv", states.snapshot(containers={"app": APP}), "-- mnt-media.mount", "/mnt/media"),
-        ("hv", states.snapshot(mounts=home.MEDIA), "docker start -- app", "container app"),
+        ("hv", twin_states.snapshot(containers={"app": APP}), "-- mnt-media.mount", "/mnt/media"),
+        ("hv", twin_states.snapshot(mounts=home.MEDIA), "docker start -- app", "container app"),
         ("guest web", None, "blackstart-start-web", "guest web does not run"),
     ],
 )
@@ -161,21 +161,21 @@ def test_mount_container_or_guest_down_after_the_twins_first_boot_is_started_wit
     booted, broken, state, command, text
 ):
     booted.broken[broken], booted.fixes[command] = state, broken
-    real = states.snapshot(mounts=home.MEDIA, containers={"app": APP})
+    real = twin_states.snapshot(mounts=home.MEDIA, containers={"app": APP})
     assert booted.drill(with_hv(real)) == (True, 0)
     (warning,) = [it for it in booted.lines if it.startswith("warning")]
     assert text in warning
 
 
 def test_first_boot_fails_when_a_mount_served_by_another_twin_cannot_be_started(booted):
-    booted.broken["hv"] = states.snapshot()
+    booted.broken["hv"] = twin_states.snapshot()
     assert booted.drill(home.plan()) == (False, 1)
     assert "FAIL after a cold start of the twins, hv: /mnt/media" in booted.output
     assert sum("start" in it for _, it in booted.commands) == 2 * catch_up.MOST_ATTEMPTS
 
 
 def test_first_boot_failure_is_unproven_when_a_second_boot_does_not_repeat_it(booted):
-    booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
+    booted.broken["hv"], booted.fixes["new"] = twin_states.snapshot(), "hv"
     assert booted.drill(home.plan()) == (True, Unproven.exit_code)
     assert "only one of the twin's boots" in booted.output
 
@@ -208,9 +208,12 @@ def test_twins_are_recreated_after_a_failed_drill_but_not_after_a_passed_or_refu
 
 
 def test_first_boot_report_hints_at_dns_when_a_missing_mount_uses_a_server_name(booted):
-    booted.broken["hv"] = states.snapshot()
-    named = {**states.MOUNTS, "/mnt/media": states.Mount(source="files:/media", type="nfs4")}
-    booted.drill(with_hv(states.snapshot(mounts=named)))
+    booted.broken["hv"] = twin_states.snapshot()
+    named = {
+        **twin_states.MOUNTS,
+        "/mnt/media": twin_states.Mount(source="files:/media", type="nfs4"),
+    }
+    booted.drill(with_hv(twin_states.snapshot(mounts=named)))
     assert "files:/media names its server" in booted.output
 
 
@@ -225,8 +228,10 @@ def test_first_boot_removes_the_dead_man_timer_that_a_twin_inherited_from_the_ho
 def with_lost_ups(booted):
     """Return the plan of a site whose UPS driver holds a USB device, and fails in the twin."""
     unit, device = "nut-driver@ups.service", "/dev/bus/usb/001/002"
-    booted.broken["hv"] = states.snapshot({**states.UNITS, unit: states.FAILED}, mounts=home.MEDIA)
-    real = states.snapshot({**states.UNITS, unit: states.RUNNING}, mounts=home.MEDIA)
+    booted.broken["hv"] = twin_states.snapshot(
+        {**twin_states.UNITS, unit: twin_states.FAILED}, mounts=home.MEDIA
+    )
+    real = twin_states.snapshot({**twin_states.UNITS, unit: twin_states.RUNNING}, mounts=home.MEDIA)
     usage = Usage({unit: Held(frozenset({device}))}, devices={device: "bd:1"})
     return home.plan(hv=replace(home.originals()["hv"], state=real, usage=usage))
 
@@ -281,7 +286,7 @@ def test_timeout_factor_of_emulated_twins_is_at_least_6_whatever_the_configured_
 
 
 def test_drills_run_when_the_mount_missing_after_first_boot_is_accepted_in_the_inventory(booted):
-    booted.broken["hv"] = states.snapshot()
+    booted.broken["hv"] = twin_states.snapshot()
     assert booted.drill(home.plan(accepting("twin_has_mounts", "hv"))) == (True, 0)
     assert "left out hv: /mnt/media" in booted.output
 
@@ -294,10 +299,10 @@ def test_first_boot_fails_naming_both_addresses_when_a_guest_gets_a_different_ad
 
 
 def test_first_boot_masks_and_excludes_a_unit_that_needs_physical_hardware(booted):
-    booted.broken["hv"] = states.snapshot(
-        SMARTD | {"smartd.service": states.FAILED}, mounts=home.MEDIA
+    booted.broken["hv"] = twin_states.snapshot(
+        SMARTD | {"smartd.service": twin_states.FAILED}, mounts=home.MEDIA
     )
-    assert booted.drill(with_hv(states.snapshot(SMARTD, mounts=home.MEDIA))) == (True, 0)
+    assert booted.drill(with_hv(twin_states.snapshot(SMARTD, mounts=home.MEDIA))) == (True, 0)
     assert "left out hv: smartd.service" in booted.output
     assert [
         host for host, it in booted.commands if "/dev/null /etc/systemd/system/smartd" in it
@@ -329,7 +334,7 @@ def test_twin_cold_start_fails_when_one_unit_fails_and_another_fails_on_the_retr
 ):
     def read(name, usual=booted.read):
         unit = "cron.service" if ("all", "new") in booted.commands else "nginx.service"
-        booted.broken["nas"] = states.snapshot({**states.UNITS, unit: states.FAILED})
+        booted.broken["nas"] = twin_states.snapshot({**twin_states.UNITS, unit: twin_states.FAILED})
         return usual(name)
 
     monkeypatch.setattr(booted, "read", read)
@@ -341,8 +346,8 @@ def test_twin_cold_start_fails_when_one_unit_fails_and_another_fails_on_the_retr
 def test_twin_cold_start_fails_and_restarts_no_unit_when_an_http_status_changes_from_200_to_404(
     booted,
 ):
-    booted.broken["hv"] = states.snapshot(answers=web_site(404))
-    assert booted.drill(with_hv(states.snapshot(answers=web_site(200)))) == (False, 1)
+    booted.broken["hv"] = twin_states.snapshot(answers=web_site(404))
+    assert booted.drill(with_hv(twin_states.snapshot(answers=web_site(200)))) == (False, 1)
     assert "answered 200, and now 404" in booted.output
     assert not [it for _, it in booted.commands if "systemctl start" in it]
 
@@ -358,12 +363,12 @@ def test_twin_inventory_inherits_the_exclude_ports_setting_of_the_real_inventory
 def test_failed_unit_on_first_twin_boot_blocks_drills_unless_the_inventory_exempts_that_unit(
     booted, item, result
 ):
-    units = states.UNITS | {"nginx.service": states.FAILED}
-    booted.broken["hv"] = states.snapshot(units, mounts=home.MEDIA)
+    units = twin_states.UNITS | {"nginx.service": twin_states.FAILED}
+    booted.broken["hv"] = twin_states.snapshot(units, mounts=home.MEDIA)
     assert booted.drill(home.plan(accepting(UNITS, "hv", item))) == result
 
 
 def test_intermittent_first_boot_failure_stays_unproven_when_twin_limitations_are_accepted(booted):
-    booted.broken["hv"], booted.fixes["new"] = states.snapshot(), "hv"
+    booted.broken["hv"], booted.fixes["new"] = twin_states.snapshot(), "hv"
     plan = home.plan(accepting("twin_lacks_nothing", "hv"))
     assert booted.drill(plan) == (True, Unproven.exit_code)

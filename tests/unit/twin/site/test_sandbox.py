@@ -17,8 +17,8 @@ from blackstart.errors import Refusal, Unproven
 from blackstart.twin.reader import Reader
 from blackstart.twin.site import disk_relay, sandbox
 from blackstart.twin.site.reader_process import die_with_parent
+from tests.support.copies.twin_host import LocalStreams, boot_sector, wait_until
 from tests.support.paths import ROOT
-from tests.unit.twin.parts import LocalStreams, boot_sector, wait_until
 from tests.unit.twin.site import home
 
 INSIDE = [sys.executable, "-m", "tests.unit.twin.site.inside"]

@@ -9,7 +9,7 @@ from blackstart.twin import packets
 from blackstart.twin.site.lans import find_lans
 from blackstart.twin.site.layout import GUEST_VLANS
 from blackstart.twin.site.switch import Switch
-from tests.unit.twin.parts import wait_until
+from tests.support.copies.twin_host import wait_until
 from tests.unit.twin.site.home import host, segment
 
 HOSTS = {

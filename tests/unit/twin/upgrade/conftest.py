@@ -3,8 +3,8 @@ import shutil
 import pytest
 
 from blackstart.twin.upgrade import session
+from tests.support.servers.repositories import isolate, web
 from tests.unit.twin.upgrade.system import System
-from tests.unit.upgrades.repositories import isolate, web
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from blackstart.twin.upgrade import release
 from blackstart.twin.upgrade.install import install, plan
 from blackstart.upgrades import downloads
 from blackstart.upgrades.collect_guest import AptSources
-from tests.unit.drivers.tls_server import Reply
-from tests.unit.upgrades.repositories import web
+from tests.support.servers.repositories import web
+from tests.support.servers.tls_server import Reply
 
 LIST = """\
 deb [signed-by=/keys/old.gpg] http://example.org/old {0} main

@@ -35,7 +35,7 @@ from blackstart.twin.upgrade import trial as module
 from blackstart.twin.upgrade.install import Installation
 from blackstart.upgrades.job_log import Log
 from blackstart.upgrades.model import Package, Upgrade
-from tests.unit.twin import parts, states
+from tests.support.copies import twin_host, twin_states
 from tests.unit.twin.test_verdict import SITE, decision
 
 NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", unit="nginx.service")
@@ -70,7 +70,7 @@ def run(monkeypatch):
         trial = module.UpgradeTrial("nas", None, None, settings)
         outcomes = [Outcome(tuple(it), STUCK not in it) for it in boots]
 
-        network = parts.link("192.0.2.99")
+        network = twin_host.link("192.0.2.99")
 
         def install(*_):
             network.unanswered.update(dropped)
@@ -82,13 +82,13 @@ def run(monkeypatch):
             trial.last = outcomes.pop(0)
             return trial.last
 
-        now = states.snapshot(system=System(kernel="6.1.0", boot_id="host", kernels=kernels))
+        now = twin_states.snapshot(system=System(kernel="6.1.0", boot_id="host", kernels=kernels))
         monkeypatch.setattr(module.StateReader, "read", lambda _: now)
         monkeypatch.setattr(module.install, "plan", lambda _: upgrade)
         monkeypatch.setattr(module.install, "install", install)
         monkeypatch.setattr(module, "switch_release", lambda *_: None)
         monkeypatch.setattr(module, "codename", lambda _: "bookworm")
-        plan = parts.plan(EMULATED, parts.host(block_devices=frozenset({DISK})))
+        plan = twin_host.plan(EMULATED, twin_host.host(block_devices=frozenset({DISK})))
         vars(trial).update(
             {
                 "losses": [*before],
@@ -98,7 +98,7 @@ def run(monkeypatch):
                 "machine": SimpleNamespace(
                     plan=plan, network=network, cache=SimpleNamespace(changed=lambda: 1)
                 ),
-                "expected": SimpleNamespace(baseline=states.baseline()),
+                "expected": SimpleNamespace(baseline=twin_states.baseline()),
                 "reboot": reboot,
                 "session": lambda: nullcontext(SimpleNamespace(slowness=1, runner=None)),
                 **attributes,
@@ -258,17 +258,17 @@ def test_upgrade_session_connects_to_the_twin_and_never_to_the_real_host(tmp_pat
         host.setblocking(False)
         target = SshTarget("127.0.0.1", host.getsockname()[1], "root", None, known_hosts)
         trial = module.UpgradeTrial("nas", target, None, None)
-        trial.expected = SimpleNamespace(target=target, address=parts.ADDRESS, port=22)
+        trial.expected = SimpleNamespace(target=target, address=twin_host.ADDRESS, port=22)
         trial.machine = SimpleNamespace(
             network=SimpleNamespace(connect=connect),
-            plan=parts.plan(EMULATED, parts.host()),
+            plan=twin_host.plan(EMULATED, twin_host.host()),
             has_stopped=bool,
         )
         with trial.session() as session, pytest.raises(DriverError):
             session.runner.run("nas", "true", timeout_s=30)
         with pytest.raises(BlockingIOError):
             host.accept()
-    assert {*attempts} == {(parts.ADDRESS, 22)}
+    assert {*attempts} == {(twin_host.ADDRESS, 22)}
 
 
 def options(*, upgrade, **given):

@@ -1,0 +1,1 @@
+"""Runners and cases for the shipped checks."""

@@ -1,0 +1,53 @@
+"""A libvirt host of a ``.look`` file: ``== libvirt.NAME`` is a section of ``ask_domains``.
+
+A case that is not a whole host has one running domain with autostart; ``libvirt.devices`` is the
+XML of its devices, and ``libvirt.networks`` that of the host's networks.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Any
+
+from blackstart.collect.host.capture import WHOLE
+from blackstart.drivers.libvirt.domains import parse_domain_facts
+from blackstart.drivers.sections import SectionOutput
+from blackstart.model.facts import SiteFacts
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import LXC, QEMU
+from blackstart.model.readiness import HypervisorAndBmcFacts
+from tests.support.checks.proxmox_cases import mount, mounted
+from tests.unit.drivers.test_libvirt import INFO, UUID
+
+LIBVIRT = "libvirt."
+
+
+def site(parts: Mapping[str, str], boot: HostBootFacts) -> dict[str, Any]:
+    """What the checks of libvirt ask for."""
+    own = {key.removeprefix(LIBVIRT): it for key, it in parts.items() if key.startswith(LIBVIRT)}
+    nothing = SectionOutput(error="not asked")
+    if WHOLE not in parts:
+        devices, networks = own.get("devices", ""), own.get("networks", "")
+        xml = f"<domain><uuid>{UUID}</uuid><devices>{devices}</devices>\n</domain>\n{networks}"
+        own, nothing = {"domains": INFO, "domain_xml": xml, **own}, SectionOutput()
+    said: dict[str, SectionOutput] = defaultdict(lambda: nothing)
+    for title, text in own.items():
+        name, _, how = title.partition(" ")
+        said[name] = (
+            SectionOutput(error=text) if how == "!" else SectionOutput(tuple(text.splitlines()))
+        )
+    connection = LXC if '<domain type="lxc"' in own.get("domain_xml", "") else QEMU
+    node = {"address": "192.0.2.11", "api": "libvirt", "libvirt_uri": connection.uri}
+    mounts = [mount(it.target, it.source, it.fstype) for it in boot.mounted.value or ()]
+    whole = {"site": "home", "domain": "lab.test", "nodes": {"a1": node}}
+    return {
+        "libvirt_host": "a1",
+        "inventory": Inventory.model_validate(whole),
+        "hypervisor_and_bmc_facts": HypervisorAndBmcFacts(
+            libvirt={"a1": parse_domain_facts("a1", said, connection)}
+        ),
+        "host_boot_facts": {"a1": boot},
+        "facts": mounted(*mounts) if mounts else SiteFacts(taken_at=0.0),
+    }

@@ -1,0 +1,1 @@
+"""General helpers: matchers, privileges, processes and nested pytest runs."""

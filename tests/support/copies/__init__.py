@@ -1,0 +1,1 @@
+"""Fakes and cases for twins and rehearsals."""

@@ -1,0 +1,54 @@
+"""States of a small server, and of twins that differ from it."""
+
+from blackstart.hoststate.model import (
+    HostState,
+    Interface,
+    Listener,
+    Modules,
+    Mount,
+    Ports,
+    System,
+    Unit,
+    Units,
+)
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.twin.comparison import Baseline
+from tests.support.copies import twin_host
+
+RUNNING = Unit(active="active", sub="running", file="enabled", age_s=500)
+FAILED = Unit(active="failed", sub="failed", file="enabled")
+DEAD = Unit(active="inactive", sub="dead", file="enabled")
+UNITS = {"nginx.service": RUNNING, "cron.service": RUNNING}
+LISTENERS = {"80/tcp": Listener(program="nginx", unit="nginx.service")}
+MOUNTS = {"/": Mount(source="/dev/vda1", type="ext4")}
+SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": twin_host.ADDRESS}}}
+
+
+def snapshot(units=UNITS, listeners=LISTENERS, state="running", boot_id="host", **changes):
+    """Return a state with these parts. One that is ``None`` could not be read."""
+    values = {
+        "system": System(kernel="6.1.0", boot_id=boot_id),
+        "modules": Modules(),
+        "units": None if units is None else Units(state=state, units=units, age_s=5000),
+        "ports": Ports(listeners=listeners),
+        "containers": {},
+        "addresses": {"192.0.2.10/24": Interface(name="eth0")},
+        "routes": {"default via 192.0.2.1": "eth0"},
+        "mounts": MOUNTS,
+        "podman": {},
+    }
+
+    def observed(name, value):
+        error = "it does not run systemd" if name == "units" else "exit 1"
+        return (
+            unknown_fact("test", error) if value is None else Observed(source="test", value=value)
+        )
+
+    return HostState(**{name: observed(name, it) for name, it in (values | changes).items()})
+
+
+def baseline(state=None, **inventory):
+    return Baseline(
+        "nas", state or snapshot(), twin_host.host(), Inventory.model_validate(SITE | inventory)
+    )

@@ -1,0 +1,1 @@
+"""Runners and fakes for simulated drills."""

@@ -1,0 +1,1 @@
+"""Fake hosts, recorded output, and runners of host scripts."""

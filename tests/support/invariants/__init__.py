@@ -1,0 +1,1 @@
+"""Drill evidence on which invariants pass or fail."""

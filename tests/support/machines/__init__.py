@@ -1,0 +1,1 @@
+"""Test machines with a real systemd."""

@@ -1,0 +1,1 @@
+"""Helpers for tests of the rack, and for tests that run on it."""

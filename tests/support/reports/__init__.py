@@ -1,0 +1,1 @@
+"""Stored drills and forecasts for tests of reports."""

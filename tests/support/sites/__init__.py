@@ -1,0 +1,1 @@
+"""Inventories, facts and fake drivers of sample sites."""

@@ -1,0 +1,31 @@
+"""Simulated sites whose drills count, for tests of all that is made of drills."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from blackstart.drivers.base import Site
+from blackstart.simulation.drivers import simulated_site
+from blackstart.simulation.snapshot import SimulatedCircumstances
+from blackstart.simulation.ups import SimulatedUps
+from blackstart.simulation.world import World
+from tests.support.drills.guest_copies import ShellWithCopies
+
+
+def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
+    """As ``simulated_site``, and taken for a real one; rehearsals are known, too, and its UPS
+    takes orders as the rack's does."""
+    ups = SimulatedUps(world) if world.inventory.supplies else None
+    site = replace(simulated_site(world, blind=blind), simulated=False, ups=ups)
+    world.run = ShellWithCopies(world).run
+    return site
+
+
+def twins_of(world: World) -> Site:
+    """Return a simulated site that the engine takes for twins."""
+    return replace(site_of(world), twin=True)
+
+
+def circumstances_of(site: Site, **answers: object) -> Site:
+    """The same site with other circumstances."""
+    return replace(site, circumstances=SimulatedCircumstances(**answers))  # type: ignore[arg-type]

@@ -1,0 +1,1 @@
+"""Stand-ins, clients and recorded responses for vendors' APIs and tools."""

@@ -1,0 +1,280 @@
+"""A scripted host behind the real commands: only ssh, the checks and QEMU are replaced."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart.cli.main import blackstart
+from blackstart.drivers.time import SystemClock
+from blackstart.errors import Unreachable
+from blackstart.forecast.expectation import Expectation
+from blackstart.hoststate.model import HostState, System, Unit, Units
+from blackstart.hoststate.read import StateReader
+from blackstart.loader.inventory import load
+from blackstart.model.cause import Cause
+from blackstart.model.census import Census
+from blackstart.model.finding import Breaks, Finding, Severity
+from blackstart.model.observed import Observed
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.verify_result import VerifyResult
+from blackstart.monitoring import publish
+from blackstart.monitoring.watch.run import RunOptions, run_watch
+from blackstart.probes.plan import probes_for
+from blackstart.probes.runner import ProbeRunner
+from blackstart.reports.drill.summary import summarise, write_summary
+from blackstart.runtime.directories import DRILLS
+from blackstart.verification.checks import CheckResults
+from blackstart.verification.named import Named
+from blackstart.verification.observation import Observations
+from blackstart.verification.observe import observe_site
+from blackstart.verification.previous_boot import Boot, PreviousBoot
+from blackstart.verification.request import Twins
+from tests.support.reports.drill_directory import Story, make
+
+NGINX, PHOTOS = UNITS = ("nginx.service", "photos.service")
+ENABLED = "what_runs_is_enabled"
+SITE = {
+    "site": "rack",  # the name in the journals that ``make`` writes
+    "domain": "home.test",
+    "ssh": {"user": "root"},
+    "nodes": {"nas": {"address": "127.0.0.8", "role": "host"}},
+}
+
+
+def finding(check, verdict=Verdict.PASS, problem="", **more):
+    fixed = {"target": "nas", "severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "claim": "c"}
+    return Finding(check=check, verdict=verdict, problem=problem, **fixed | more)
+
+
+def _now():
+    return datetime.now(UTC)
+
+
+@dataclass
+class VirtualTime:
+    now: float = 0.0
+
+    def monotonic(self):
+        return self.now
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+
+@dataclass
+class Home:
+    """The host ``nas``. A check sees its ``disabled`` units; only a boot shows ``broken`` ones."""
+
+    path: Path
+    inventory: dict = field(default_factory=lambda: dict(SITE))
+    running: set = field(default_factory=lambda: set(UNITS))
+    disabled: set = field(default_factory=set)
+    broken: set = field(default_factory=set)
+    starting: set = field(default_factory=set)
+    late: set = field(default_factory=set)
+    changed: dict = field(default_factory=dict)
+    reachable: bool = True
+    boot: Boot = field(default_factory=lambda: Boot("0", _now()))
+    previous: PreviousBoot = field(default_factory=PreviousBoot)
+    more: list = field(default_factory=list)
+    clusters: tuple = ()
+    drills: int = 0
+    reads: int = 0
+    neighbours: dict = field(default_factory=dict)
+
+    def add_neighbour(self, name):
+        self.declare(
+            nodes=self.inventory["nodes"] | {name: {"address": "127.0.0.9", "role": "host"}}
+        )
+        return self.neighbours.setdefault(name, Home(self.path))
+
+    def host(self, name):
+        return self.neighbours.get(name, self)
+
+    @property
+    def file(self):
+        return self.path / "home.yaml"
+
+    def declare(self, **keys):
+        self.inventory |= keys
+        self.file.write_text(json.dumps(self.inventory))
+
+    def accept(self, *items, until="2999-01-01"):
+        entry = {"check": ENABLED, "target": "nas", "reason": "known", "until": until}
+        self.declare(accept=[entry | ({"item": it} if it else {}) for it in items])
+
+    def reboot(self, *, clean=True, stopped=()):
+        self.running = set(UNITS) - self.disabled - self.broken
+        self.boot = Boot(str(int(self.boot.id) + 1), _now())
+        self.previous = PreviousBoot(clean, frozenset(stopped))
+
+    def repair(self, unit):
+        self.disabled.discard(unit)
+        self.broken.discard(unit)
+        self.running.add(unit)
+
+    def state(self):
+        units = {}
+        for name in (*UNITS, "ssh.service"):
+            is_up = name in self.running or name not in UNITS
+            active, sub = ("active", "running") if is_up else ("inactive", "dead")
+            units[name] = Unit(
+                active="activating" if name in self.starting else active,
+                sub=sub,
+                file="disabled" if name in self.disabled else "enabled",
+                age_s=60 if name in self.late else 3590,
+            )
+        return HostState(
+            system=Observed(source="ssh", value=System(kernel="6.1", boot_id=self.boot.id)),
+            units=Observed(source="ssh", value=Units(state="running", age_s=3600, units=units)),
+        )
+
+    def drill(self):
+        """Reboot the host, and store what a drill stores."""
+        before, ran = self.state(), set(self.running)
+        self.reboot()
+        lost = sorted(ran - self.running)
+        verdict = Verdict.FAIL if lost else Verdict.PASS
+        result = Judgement(name="came-back", target="nas", verdict=verdict, reason=f"lost {lost}")
+        self.drills += 1
+        story = Story(node="nas", held_s=0.0, downs={}, extra=(result,))
+        directory = make(self.path / DRILLS, story, self.drills)
+        ended = {"started": _now().isoformat(), "duration_s": 0.0}
+        write_summary(directory, summarise(directory).model_copy(update=ended))
+        states = {
+            "before": before.model_dump(mode="json"),
+            "after": self.state().model_dump(mode="json"),
+        }
+        (directory / "host-states.json").write_text(json.dumps({"hosts": {"nas": states}}))
+        return lost
+
+    def run(self, words, *, named=False):
+        site = [] if named or "--inventory" in words else [f"--inventory={self.file}"]
+        return CliRunner().invoke(blackstart, [*shlex.split(words), *site], catch_exceptions=False)
+
+    def close_as_printed(self, output):
+        command = re.search(r"blackstart (findings close .*)", output)[1]
+        assert self.run(command, named=True).exit_code == 0
+
+    def watch(self):
+        """Run the watch, and return the text of its notification."""
+        message = run_watch(RunOptions(self.file), lambda _: {}).notification
+        return f"{message.title}\n{message.body}" if message else ""
+
+    def views(self):
+        """Return the decision that each view of the stored results shows."""
+        inventory = load(self.file)
+        page = publish.render_page([inventory], DRILLS)
+        banner = re.search(r'<header[^>]*data-verdict="(\w+)"', page)[1]
+        metrics = publish.render_metrics(inventory, DRILLS)
+        state = publish.render_mqtt_messages(inventory, DRILLS)["blackstart/rack/state"]
+        return {
+            "page": {"pass": "go", "fail": "no-go"}.get(banner, banner),
+            "metrics": re.search(r'act="any",decision="([\w-]+)"} 1', metrics)[1],
+            "home assistant": state["verify"],
+            "watch": state["watch"] or state["verify"],
+        }
+
+    def needs_attention(self):
+        """Return the value of Home Assistant's problem sensor."""
+        messages = publish.render_mqtt_messages(load(self.file), DRILLS)
+        return messages["blackstart/rack/state"]["problem"] == "ON"
+
+    def read_boot(self, _runner=None, name="nas"):
+        if not self.host(name).reachable:
+            raise Unreachable(f"{name}: timed out")
+        return self.host(name).boot
+
+    def read_state(self, name):
+        self.reads += 1
+        return self.host(name).state()
+
+    def site(self, inventory):
+        clock = SystemClock()
+        return SimpleNamespace(
+            runner=SimpleNamespace(forget=lambda _: None),
+            inventory=inventory,
+            clock=clock,
+            cluster_views=None,
+            monitors=None,
+            guest_readers={},
+            state_readers={name: StateReader(None, name) for name in ("nas", *self.neighbours)},
+            greetings={name: partial(self.read_boot, None, name) for name in inventory.nodes},
+            probes=lambda: ProbeRunner(probes_for(inventory, Path, None), clock, 1.0),
+        )
+
+    def run_checks(self, _checks, target, *_, observe, act, **__):
+        site = self.site(target.inventory)
+        seen = observe_site(site, observe, {}, lambda _: None) if observe else Observations()
+        wrong = sorted(self.running & self.disabled)
+        found = [finding("other"), finding(ENABLED), *self.more]
+        if not self.reachable:
+            away = Cause("nas", "nas does not respond")
+            found = [finding(it.check, Verdict.UNPROVEN, "timed out", because=away) for it in found]
+        elif wrong:
+            problem = f"will not start at boot: {', '.join(wrong)}"
+            found[1] = finding(ENABLED, Verdict.FAIL, problem, items=wrong)
+        expected = Expectation(error="no journal") if act else None
+        return CheckResults(
+            tuple(found), {}, {}, expected, Census(), self.changed, seen, {}, self.clusters
+        )
+
+    def boot_twins(self, options, *_):
+        if options is None:
+            return Twins()
+        lost = sorted(self.running & (self.disabled | self.broken))
+        units = [finding("twin_runs_units", Verdict.FAIL, f"{it} has failed") for it in lost]
+        found = (finding("twin_boots"), *(units or [finding("twin_runs_units")]))
+        return Twins(found, document={"twins": {"nas": {"boots": ["power cut"]}}}, booted=True)
+
+    def run_verify(self, *_):
+        self.run("verify --unattended --json out.json")
+        return VerifyResult.model_validate_json(Path("out.json").read_bytes())
+
+    def read_named(self, *_):
+        return Named("root@nas", "", load(self.file), (), "reboot:nas", (), {})
+
+
+@contextmanager
+def scripted_home(path, kind=Home):
+    home = kind(path)
+    home.declare()
+    replacements = {
+        "verification.run.run_checks": home.run_checks,
+        "verification.reboots.read_boot": home.read_boot,
+        "verification.maintenance.read_boot": home.read_boot,
+        "monitoring.watch.reboots.read_boot": home.read_boot,
+        "verification.reboots.read_previous_boot": lambda _, name, *__: home.host(name).previous,
+        "verification.reboots.time": VirtualTime(),
+        "hoststate.diagnosis.read_logs": lambda *_: {},
+        "hoststate.read.StateReader._read": lambda reader, *_: home.read_state(reader.host),
+        "cli.verify.boot_twins": home.boot_twins,
+        "cli.verify.read_named": home.read_named,
+        "cli.verify_reboot.boot_budget_s": lambda *_: 0.0,
+        "monitoring.watch.verifying.run_verify": home.run_verify,
+        "wiring.connect": lambda inventory, **_: nullcontext(home.site(inventory)),
+        "probes.runner.RETRY_PAUSES_S": (0.0,),
+        **{
+            f"verification.reboots.{it}": 0.0
+            for it in ("PAUSE_S", "STARTUP_S", "UNATTENDED_STARTUP_S")
+        },
+    }
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(path)
+        patch.delenv("BLACKSTART_NO_STATE")
+        patch.setenv("XDG_STATE_HOME", str(path / "state"))
+        patch.setenv("BLACKSTART_STATE", str(path / "machine"))
+        for name, value in replacements.items():
+            patch.setattr(f"blackstart.{name}", value)
+        yield home
