@@ -12,8 +12,8 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 
 from blackstart.loader.inventory import load
-from tests.contract.test_maas_recorded import endpoint
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
+from tests.support.vendors.maas_endpoint import endpoint
 from tests.support.vendors.maas_recorded import (
     BASE,
     CONSUMER,

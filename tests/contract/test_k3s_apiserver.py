@@ -17,18 +17,18 @@ from blackstart.drivers.k3s import K3sServers
 from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from tests.contract.test_k3s_standin import (
+from tests.support.paths import ROOT
+from tests.support.servers.sshd import free_port
+from tests.support.servers.tls_server import Authority
+from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, START_S, control_plane
+from tests.support.vendors.k3s_cluster import await_that
+from tests.support.vendors.k3s_schemas import (
     CANNOT_LIST,
     NODE_LIST,
     UNAUTHORIZED,
     VERSION_INFO,
     fits,
 )
-from tests.support.paths import ROOT
-from tests.support.servers.sshd import free_port
-from tests.support.servers.tls_server import Authority
-from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, START_S, control_plane
-from tests.support.vendors.k3s_cluster import await_that
 
 MANUAL = ROOT / "docs/k3s.md"
 TIMES = dict.fromkeys(("lastHeartbeatTime", "lastTransitionTime"), "2026-01-01T00:00:00Z")

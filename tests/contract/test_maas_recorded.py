@@ -18,6 +18,7 @@ from blackstart.errors import DriverError, Unreachable
 from blackstart.model.maas_facts import MaasFacts
 from tests.support.servers.tls_server import Authority, Server, serving
 from tests.support.vendors import maas_coverage
+from tests.support.vendors.maas_endpoint import endpoint
 from tests.support.vendors.maas_recorded import (
     BASE,
     CONSUMER,
@@ -244,10 +245,3 @@ def test_every_call_has_a_recorded_exchange_and_stands_in_the_vendors_schema(
         method, path = endpoint(request.method, parts.path.removeprefix(BASE) + operation)
         described = paths[f"/{path.replace('?op=', 'op-')}"][method.lower()]
         assert {*query} <= {item["name"] for item in described.get("parameters", ())}, path
-
-
-def endpoint(method: str, path: str) -> tuple[str, str]:
-    """That of a request as the server saw it."""
-    bare, found, name = path.partition("?op=")
-    query = {"op": name} if found else {}
-    return replace(exchanges()[0], method=method, path=bare, query=query).endpoint

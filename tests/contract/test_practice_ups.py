@@ -11,10 +11,10 @@ from blackstart.model.power_history import mains_failure_event, mains_return_eve
 from blackstart.rack.redfish import make_bmc_app
 from blackstart.rack.ups import Ups
 from blackstart.rack.ups_ports import routes
-from tests.contract.test_redfish_driver import PASSWORD, driver
+from tests.support.rack.fake_machine import RecordedMachine
+from tests.support.rack.ups_commands import order
 from tests.support.servers.app_server import Served
-from tests.unit.rack.test_redfish import RecordedMachine
-from tests.unit.rack.test_ups import order
+from tests.support.vendors.redfish_client import PASSWORD, driver
 
 HISTORY = (mains_failure_event(), mains_return_event(after_s=3000))
 

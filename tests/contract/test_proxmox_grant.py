@@ -23,10 +23,10 @@ from blackstart.drivers.time import SystemClock
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State
 from blackstart.rack.standins.pve.accounts import ROLES, hashed_token, parse_accounts
-from tests.contract.test_proxmox_look import Asking, client, full, look, node
-from tests.contract.test_pve_backups import CT, archived
 from tests.programs import needs
 from tests.support.paths import ROOT
+from tests.support.vendors.pve_backups import CT, archived
+from tests.support.vendors.pve_collection import Asking, client, full, look, node
 from tests.support.vendors.pve_responses import needs_captures, replay
 from tests.support.vendors.pve_schema import Schema
 from tests.support.vendors.pve_site import SiteNode

@@ -11,8 +11,8 @@ from blackstart.drivers.proxmox.look import DEADLINE_S, ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import TimedOut
 from blackstart.rack.standins.pve.shipping import FULL_TOKEN
-from tests.contract.test_pve_node_views import COROSYNC
 from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_node import COROSYNC
 from tests.support.vendors.pve_site import SiteNode, members_file
 
 GUESTS = 60

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,35 +12,15 @@ from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.time import SystemClock
 from blackstart.rack.standins.pve.shipping import FULL_TOKEN
 from blackstart.rehearsal.model import ArchivedGuest
-from tests.contract.test_pve_node_views import COROSYNC, auditor
 from tests.support.servers.app_server import Served
+from tests.support.vendors.pve_backups import CT, VM, archived
 from tests.support.vendors.pve_client import Api
+from tests.support.vendors.pve_node import COROSYNC, auditor
 from tests.support.vendors.pve_schema import Schema, violations
 from tests.support.vendors.pve_site import SiteNode, members_file
 
 PATH = "/nodes/pve1/vzdump/extractconfig"
-VM = """\
-efidisk0: local:100/vm-100-disk-0.raw,size=528K
-ide2: local:100/vm-100-cloudinit.raw,media=cdrom
-memory: 256
-scsi0: local:100/vm-100-disk-1.raw,size=1G
-"""
-CT = "hostname: dns2\nmemory: 128\nrootfs: local:103/vm-103-disk-0.raw,size=2G\n"
 GIB = 1 << 30
-
-
-def archived(site: SiteNode, kind: str, vmid: int, text: str) -> str:
-    """A backup as the rack makes them; its id."""
-    tree = site.store / f"tree-{vmid}"
-    tree.mkdir()
-    (tree / "GUEST.conf").write_text(text)
-    (tree / "disk").write_bytes(bytes(1 << 20))
-    dump = site.store / "dump"
-    dump.mkdir(exist_ok=True)
-    name = f"vzdump-{kind}-{vmid}-2026_12_17-01_30_00.tar.zst"
-    words = ["tar", "--create", "--zstd", "--file", str(dump / name), "--directory", str(tree)]
-    subprocess.run([*words, "GUEST.conf", "disk"], check=True, timeout=20)
-    return f"local:backup/{name}"
 
 
 @pytest.fixture

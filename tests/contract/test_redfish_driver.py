@@ -7,13 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.errors import Rejected
 from blackstart.rack.redfish import USER, make_bmc_app
+from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.servers.app_server import Served
-from tests.unit.rack.test_redfish import RecordedMachine
-
-PASSWORD = "correct-horse"
+from tests.support.vendors.redfish_client import PASSWORD, driver
 
 
 @pytest.fixture
@@ -28,11 +26,6 @@ def url(machine: RecordedMachine, pve_secrets: Path) -> Iterator[str]:
     certificate = (pve_secrets / "pve1.crt", pve_secrets / "pve1.key")
     with Served(lambda _: make_bmc_app(machine, PASSWORD), "127.0.0.1", certificate) as served:
         yield served.base_url
-
-
-def driver(url: str, secrets: Path, password: str = PASSWORD) -> RedfishPower:
-    """Our driver, for a host of the machine's name."""
-    return RedfishPower({"one": Controller(url, "one", USER, password, secrets / "ca.crt")})
 
 
 def test_a_cycle_cuts_and_restores_by_one_command(

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.test_first_contact_hosts import Owner, plain
 from tests.support.sites.loopback_site import LOCAL, Host, host
+from tests.support.sites.plain_hosts import Owner, plain
 
 
 @pytest.fixture

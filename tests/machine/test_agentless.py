@@ -18,9 +18,9 @@ from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from tests.programs import needs
 from tests.support.common.privileges import need_namespaces
 from tests.support.invariants.drill_evidence import put, seen
+from tests.support.invariants.virtual_addresses import UNPROVEN, held, moved
+from tests.support.vendors.fake_virsh import AGENT_SILENT, MAC, NO_AGENT, site
 from tests.unit.collect.local import LocalRunner, ScriptedRunner
-from tests.unit.drivers.test_libvirt import AGENT_SILENT, MAC, NO_AGENT, site
-from tests.unit.invariants.test_virtual_addresses import UNPROVEN, held, moved
 from tests.unit.safety.guarding import answer, request_for
 
 pytestmark = needs("ip", "ping")

@@ -13,9 +13,13 @@ import pytest
 
 from blackstart.cli.main import COMMANDS
 from tests.programs import needs
-from tests.unit.plugin.test_engine import until
-
-from .test_real_drill import SCENARIO, TIMEOUT_S, host, shell  # noqa: F401 - a fixture
+from tests.support.machines.drill_host import (
+    SCENARIO,
+    TIMEOUT_S,
+    host,  # noqa: F401 - a fixture
+    shell,
+)
+from tests.support.servers.dask_cluster import until
 
 pytestmark = [needs("ip", "sshd", "ssh-keygen"), pytest.mark.timeout(2 * TIMEOUT_S)]
 ANY_DECISION = (0, 1, 3)

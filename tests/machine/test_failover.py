@@ -12,12 +12,10 @@ from datetime import date, timedelta
 import pytest
 
 from tests.programs import cache, needs
-from tests.support.machines.machine import machine
+from tests.support.machines.drill_host import SSH, TIMEOUT_S, UNITS_ON_DISK, shell
+from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.machines.running_site import empty_network, run_ip
 from tests.support.servers.sshd import SSHD, make_key
-
-from .test_real_drill import SSH, TIMEOUT_S, UNITS_ON_DISK, shell
-from .test_sudo import WRITABLE_ETC
 
 pytestmark = needs("ip", "sshd", "ssh-keygen", "keepalived")
 HOSTS = {"a": 10, "b": 11}

@@ -23,8 +23,8 @@ from blackstart.model.undo import StartGuest
 from tests.support.machines.libvirt_guests import IMAGES, ask, domain, mac, set_scene, uuid
 from tests.support.machines.libvirtd import libvirt_host, start, virsh
 from tests.support.machines.machine import Machine
+from tests.support.vendors.libvirt_hook_cases import CASES
 from tests.support.vendors.libvirt_recordings import VERSIONS, declared, recorded, site
-from tests.unit.drivers.test_libvirt_hooks import CASES
 
 OFF, RUNS = (False, False, True), (True, False, True)
 

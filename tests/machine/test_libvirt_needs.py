@@ -13,10 +13,10 @@ from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import HypervisorAndBmcFacts, LibvirtFacts
 from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.libvirt_cases import inventory
 from tests.support.machines.libvirt_guests import ask, card, disk, domain, uuid
 from tests.support.machines.libvirtd import EMULATOR, libvirt_host, start, virsh
 from tests.support.machines.machine import Machine
-from tests.unit.checks.test_libvirt import inventory
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -11,8 +11,8 @@ from blackstart.drivers.base import CommandResult
 from blackstart.forecast.past_boots import PastBoots
 from blackstart.forecast.read_boots import FINISHED_IN_CONTAINER
 from blackstart.pace import paced
+from tests.support.hosts.past_boots import observed
 from tests.support.machines.machine import Machine, machine
-from tests.unit.forecast.test_read_boots import observed
 
 BOUND_S = paced(60.0)
 SECRET = "hunter2"

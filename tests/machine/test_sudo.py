@@ -18,16 +18,10 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege, Sudo, SudoRefused
 from blackstart.errors import TimedOut
-from tests.support.machines.machine import machine
+from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.servers.sshd import SSHD, free_port, make_key
 
 PASSWORD = "correct 'horse' $battery"
-WRITABLE_ETC = """\
-mkdir "$top/upper" "$top/work"
-mount -t overlay -o "lowerdir=/etc,upperdir=$top/upper,workdir=$top/work" etc ./etc
-mount -t tmpfs machine ./etc/systemd
-mkdir ./etc/systemd/system
-"""
 SETUP = """\
 set -e
 rm -f /etc/sudoers.d/*; mkdir -p /run/sshd /var/log; chmod 1777 /tmp

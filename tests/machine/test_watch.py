@@ -8,11 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.machines.machine import machine
+from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import SSHD, make_key
-
-from .test_sudo import WRITABLE_ETC
 
 TIMEOUT_S = 300.0
 UNIT = "blackstart-watch@lab"

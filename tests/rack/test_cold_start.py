@@ -11,10 +11,10 @@ import pytest
 
 from blackstart.rack.topology import PVE
 from blackstart.safety.open_faults import open_faults
-from tests.rack.test_invariants_red import swallow_next_power_command
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, rack, reachable, status
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
+from tests.support.rack.power_failures import swallow_next_power_command
 
 RESET_S = 120.0
 BEGIN_S = 180.0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -16,7 +15,8 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut
-from blackstart.model.facts import Observed, Record, SiteFacts
+from blackstart.model.facts import SiteFacts
+from tests.support.rack.unknown_facts import unknown
 
 COMMAND_S = 30.0
 GUEST_BOOT_S = 180.0
@@ -25,14 +25,6 @@ SNAPSHOT_S = 40.0
 NAS = "10.77.0.20"
 
 pytestmark = pytest.mark.usefixtures("inside")
-
-
-def unknown(path: str, record: Record) -> Iterator[str]:
-    """Facts of a record that were not read, and why."""
-    for name in type(record).model_fields:
-        fact = getattr(record, name)
-        if isinstance(fact, Observed) and not fact.known:
-            yield f"{path}/{name}: {fact.error} ({fact.source})"
 
 
 def missing(facts: SiteFacts) -> list[str]:

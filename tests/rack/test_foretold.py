@@ -22,9 +22,9 @@ import pytest
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.replay.bench import inventory_with_changes
-from tests.rack.test_many_copies import UNITS, WANTS, unit
 from tests.support.rack.command import on, rack, slowness
 from tests.support.rack.drills import INVENTORY, DrillRoom, Told
+from tests.support.rack.guest_units import UNITS, WANTS, unit
 from tests.support.rack.network_namespace import rack_network
 
 RESET_S = 120.0

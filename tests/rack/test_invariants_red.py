@@ -11,19 +11,16 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import pytest
-import requests
 
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.rack import enter
 from blackstart.rack.topology import PVE, Guest
 from blackstart.safety.open_faults import open_faults
 from tests.support.rack.command import on, rack
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told
-from tests.support.rack.network_namespace import rack_network
+from tests.support.rack.power_failures import swallow_next_power_command
 
 RESET_S = 120.0
-ASK_S = 15.0
 APPLY_S = 180.0
 SOON = "150s"
 """A budget half as long again as a healthy boot needs on emulated processors."""
@@ -187,24 +184,6 @@ def test_drill_fails_for_a_service_that_is_not_enabled(room: DrillRoom) -> None:
     on("app1", "systemctl disable app.service && systemctl is-active app.service")
     told = room.run("test_node_reboot", "pve2", {"services/app": SOON})
     assert_red(told, ("services-answer", "app"), "http app")
-
-
-def swallow_next_power_command(machine: str) -> None:
-    """Tell a management controller to answer the next power command, and not to do it."""
-    home = enter.rack_home()
-    assert home is not None
-    secrets = home / "secrets"
-    controller = f"https://{PVE.machine(machine).bmc_address}/redfish/v1/Managers/BMC"
-    with rack_network(), requests.Session() as session:
-        session.auth = ("blackstart", (secrets / "bmc-password").read_text())
-        session.verify = str(secrets / "ca.crt")
-        session.trust_env = False
-        actions = session.get(controller, timeout=ASK_S).json()["Actions"]["Oem"]
-        target = actions["#Blackstart.SwallowNextPowerCommand"]["target"]
-        answer = session.post(
-            f"{controller.partition('/redfish')[0]}{target}", json={}, timeout=ASK_S
-        )
-        answer.raise_for_status()
 
 
 def test_drill_is_unproven_when_the_power_cut_did_not_happen(room: DrillRoom) -> None:

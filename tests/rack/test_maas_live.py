@@ -17,8 +17,8 @@ from blackstart.rack.seed import maas as dhcp
 from blackstart.rack.standins.maas.imagesync import Parameters
 from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND
 from blackstart.rack.topology import PVE
-from tests.rack.test_drivers_live import unknown
 from tests.support.rack.command import eventually, on
+from tests.support.rack.unknown_facts import unknown
 
 LEASES = f"/{dhcp.DIRECTORY}/dhcp/dhcpd.leases"
 CONF = f"/{dhcp.DIRECTORY}/dhcpd.conf"

@@ -16,9 +16,10 @@ from blackstart.model.inventory import ComposeProject, Inventory
 from blackstart.model.observed import Observed
 from blackstart.pace import paced
 from blackstart.rehearsal.faults import restore_and_start_guests
-from tests.machine.test_rehearsal import GUESTS, LEFT, RACK, judged, said, site_on, turn
 from tests.support.machines.hypervisor import change, hypervisor, spoil
 from tests.support.machines.machine import Machine
+from tests.support.machines.rehearsal import GUESTS, LEFT, RACK, judged, said, site_on, turn
+from tests.support.rack.guest_units import UNITS, WANTS, unit
 
 BOOT_S = paced(60.0)
 """What has not booted after this time never will."""
@@ -26,22 +27,8 @@ DUMP = "/mnt/nas/backups/dump"
 DATA = "/srv/data/base"
 """A file of some guests that must survive, as a database would be."""
 HAVE_DATA = ("k3s1", "k3s2", "dns2")
-UNITS = "etc/systemd/system"
-WANTS = f"{UNITS}/multi-user.target.wants"
 POWER_OFF = "/usr/bin/systemctl poweroff --force --force"
 RESTORE = "the backup could not be restored"
-
-
-def unit(name: str, command: str, *, before: str = "") -> str:
-    """Shell text: the boot runs this command once, before a unit that waits for it."""
-    waits = (
-        f"mkdir -p {UNITS}/{before}.requires; ln -s ../{name} {UNITS}/{before}.requires/{name}; "
-    )
-    text = f"[Unit]\\nBefore={before}\\n[Service]\\nType=oneshot\\nTimeoutStartSec=infinity\\n"
-    return (
-        f"{waits if before else f'ln -s ../{name} {WANTS}/{name}; '}"
-        f"printf '{text}ExecStart={command}\\n' >{UNITS}/{name}"
-    )
 
 
 def first_process(line: str) -> str:

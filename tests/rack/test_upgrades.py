@@ -6,7 +6,7 @@ A rehearsal takes minutes here, so cases that do not hide each other share one.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 import pytest
 
@@ -15,25 +15,12 @@ from tests.rack.verify_commands import as_new
 from tests.support.rack.command import on
 from tests.support.rack.drills import INVENTORY
 from tests.support.rack.upgrade_cases import CASES, Side
-from tests.support.rack.upgrade_runner import Bench, Due, bench
+from tests.support.rack.upgrade_rounds import INSTALLED, ON_A_NODE, ROUNDS
+from tests.support.rack.upgrade_runner import Bench, bench
 
 __all__ = ["as_new"]
-SERVICES = ("unit", "reboot", "removal", "port", "configuration", "loop")
-ROUNDS: Mapping[str, tuple[Side, Due]] = {
-    "services": ("bad", {"app1": SERVICES, "docker1": ("image",)}),
-    "installation": ("bad", {"app1": ("question",), "k3s2": ("script",), "k3s3": ("address",)}),
-    "healthy": (
-        "good",
-        {"app1": (*SERVICES, "question"), "docker1": ("script", "address", "image")},
-    ),
-}
-INSTALLED: Due = {
-    guest: tuple(dict.fromkeys(it for _, due in ROUNDS.values() for it in due.get(guest, ())))
-    for guest in ("docker1", "app1", "k3s2", "k3s3")
-}
 
 NODE = "pve2"
-ON_A_NODE = tuple(name for name, case in CASES.items() if case.check)
 GO, NO_GO = 0, 1
 
 pytestmark = pytest.mark.timeout(2 * 3600)

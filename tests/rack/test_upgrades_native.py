@@ -10,10 +10,10 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.pace import paced_seconds
-from tests.rack.test_upgrades import INSTALLED, ON_A_NODE, ROUNDS
 from tests.support.machines.running_site import NODE, running_site
 from tests.support.rack.fingerprints import difference
 from tests.support.rack.upgrade_cases import Side
+from tests.support.rack.upgrade_rounds import INSTALLED, ON_A_NODE, ROUNDS
 from tests.support.rack.upgrade_runner import STEPS, Bench, bench
 
 GUEST_OF = {name: guest for guest, names in INSTALLED.items() for name in names}

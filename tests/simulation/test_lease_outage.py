@@ -20,8 +20,7 @@ from blackstart.simulation.world import World
 from tests.support.drills import command_line
 from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
-
-from .test_maas_scenarios import MAAS_OUTAGE, SCENARIOS, reasons, site
+from tests.support.drills.maas_scenarios import MAAS_OUTAGE, SCENARIOS, reasons, site
 
 DHCP_OUTAGE = "test_dhcp_away_for_longer_than_a_lease"
 

@@ -2,45 +2,24 @@
 
 from __future__ import annotations
 
-import runpy
-from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from blackstart.drill import Drill, DrillFailed, DrillUnproven
-from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.plugin.targets import SERVING
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
-from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
-from tests.support.paths import ROOT
+from tests.support.drills.maas_scenarios import (
+    MAAS_OUTAGE,
+    SCENARIOS,
+    reasons,
+    site,
+)
 
-Scenario = Callable[[Drill, str], None]
-
-
-@cache
-def site() -> Inventory:
-    """One whose MAAS and DHCP are declared."""
-    return load(CASES / "with-dhcp.yaml")
-
-
-def scenarios() -> dict[str, Scenario]:
-    found: dict[str, Scenario] = {}
-    for path in sorted(ROOT.glob("scenarios/test_maas_*.py")):
-        module = runpy.run_path(str(path))
-        found |= {name: it for name, it in module.items() if name.startswith("test_")}
-    return found
-
-
-SCENARIOS = scenarios()
-MAAS_OUTAGE = "test_maas_away_for_longer_than_a_lease"
-"""This scenario needs a key in its consent; see ``test_lease_outage.py``."""
 TARGETS = {
     "test_maas_restart": "dns1",
     "test_maas_guest_reboot": "dns1",
@@ -59,13 +38,6 @@ def run(root: Path, name: str, target: str, **lies: Any) -> Harness:
     with suppress(DrillFailed, DrillUnproven):
         SCENARIOS[name](harness.drill(budget_s=900.0), target)
     return harness
-
-
-def reasons(harness: Harness, verdict: str) -> str:
-    said = (entry.data for entry in harness.journal().of("judgement"))
-    return "\n".join(
-        f"{it['name']} [{it['target']}] {it['reason']}" for it in said if it["verdict"] == verdict
-    )
 
 
 def test_every_maas_scenario_has_a_test_case() -> None:

@@ -16,9 +16,8 @@ from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.story import html_description, list_attachments
 from blackstart.reports.drill.terminal import lines
+from tests.support.drills.service_drills import drill, run_to_end
 from tests.unit.faults.scripted import scripted
-
-from .test_plain_hosts import drill, run_to_end
 
 PLAN = FaultPlan("memory", "a1", Reversibility.REVERSIBLE, (), ())
 

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.snapshot import SimulatedCircumstances, unavailable
 from blackstart.simulation.world import World
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
-from tests.support.sites.simulated import site_of
+from tests.support.sites.nas_without_ssh import site
 
 
 @cache
@@ -26,14 +23,6 @@ def closed_site() -> Inventory:
     text = (CASES / "inventory.yaml").read_text()
     text = re.sub(r"^    may_break:\n      nas-stop(.*\n)+?(?=guests:)", "", text, flags=re.M)
     return parse(text.replace("role: nas", "role: nas\n    ssh: none"), "closed.yaml")
-
-
-def site(world: World) -> Site:
-    """What asks the NAS itself gets no answer."""
-    silent = {"nas1": unavailable("`ssh: none` in the inventory")}
-    return replace(
-        site_of(world), circumstances=SimulatedCircumstances(at_work=silent, arrays=silent)
-    )
 
 
 def harness(root: Path, world: World) -> Harness:

@@ -15,8 +15,7 @@ from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from blackstart.simulation.world import Lies, World
 from tests.support.drills.harness import Harness
-
-from .test_plain_hosts import FILE, run_to_end, run_to_open_fault
+from tests.support.drills.service_drills import FILE, run_to_end, run_to_open_fault
 
 SERVICE = ServiceTarget("box", "named.service", "unit")
 STAYS_DOWN = frozenset({SERVICE.name})

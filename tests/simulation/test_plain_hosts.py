@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from pathlib import Path
-
 import pytest
 
 from blackstart import (
@@ -17,32 +14,15 @@ from blackstart import (
 )
 from blackstart.drill import DrillFailed
 from blackstart.errors import InventoryError, Refusal
-from blackstart.faults.base import PLAN, adapt_to_target
 from blackstart.loader.inventory import load, parse
-from blackstart.model.deadman import DeadMan
 from blackstart.model.subjects import subjects_of
 from blackstart.simulation.world import Lies, World
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.service_drills import FILE, drill, run_to_end, run_to_open_fault
 
-from .test_recover_released import leave_open
-
-FILE = Path(__file__).with_name("plain-host.yaml")
 TEXT = FILE.read_text()
-
-
-def drill(tmp_path, fault, lies=None, *, inventory=None, **terms):
-    harness = Harness(tmp_path, World(inventory or load(FILE), lies))
-    made = harness.drill()
-    made.options = replace(made.options, **terms)
-    return harness, made, made.fault(fault)
-
-
-def run_to_end(made, block):
-    with block as plan:
-        made.recovers(*default_invariants(made.inventory))
-    return plan
 
 
 @pytest.mark.parametrize("text", [TEXT, TEXT.replace("guest: box", "host: box")])
@@ -200,14 +180,3 @@ def test_deadman_timer_or_recover_restores_a_node_when_blackstart_dies_after_inj
     else:
         assert [it.proof.holds for it in harness.recover()] == [True]
     assert harness.world.differences_from_initial_state() == ()
-
-
-def run_to_open_fault(harness, fault):
-    """Plan, journal, arm and inject as a drill does, and then stop without reverting."""
-    site = harness.site
-    fault = adapt_to_target(fault, site)
-    plan = replace(fault.plan(site), deadman=DeadMan("one", fault.target, 60))
-    leave_open(harness, PLAN.dump_python(plan, mode="json"))
-    site.deadmen.arm(plan.deadman, plan.undo)
-    fault.inject(site, plan)
-    return plan

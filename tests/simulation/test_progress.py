@@ -11,12 +11,14 @@ from blackstart.drill import DrillFailed
 from blackstart.faults.reboot import reboot
 from blackstart.invariants import guests_boot
 from blackstart.simulation.world import World
+from tests.support.copies.rehearsal_scenario import SCENARIO, TURN
+from tests.support.copies.upgrade_scenario import (
+    Told,
+    tried,  # noqa: F401 - a fixture
+)
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness, Watcher
-
-from .test_rehearsal import SCENARIO, TURN
-from .test_upgrade import Told, tried  # noqa: F401 - a fixture
 
 
 def test_restore_test_progress_names_the_restored_guest_and_the_service_it_waits_for(

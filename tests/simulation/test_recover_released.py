@@ -7,7 +7,6 @@ fault families, on the site of the cases. Add a file for each release; never edi
 from __future__ import annotations
 
 import json
-from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,11 +17,11 @@ from blackstart.faults.base import PLAN
 from blackstart.faults.registry import changes_of
 from blackstart.loader.inventory import load
 from blackstart.model.undo import Redeploy
-from blackstart.safety.journal import FILE_NAME, Journal
-from blackstart.safety.open_faults import PLANNED
+from blackstart.safety.journal import FILE_NAME
 from blackstart.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
+from tests.support.drills.released_faults import leave_open
 from tests.support.paths import ROOT
 
 RELEASED = ROOT / "tests/released"
@@ -32,12 +31,6 @@ FAMILY_COUNTS = {"5f579ac": 16, "5cc2fd6e": 21, "befa9636": 27}
 def released_plans(version):
     path = Path(__file__).with_name("released_plans") / f"{version}.jsonl"
     return [json.loads(line) for line in path.read_text().splitlines()]
-
-
-def leave_open(harness, plan):
-    with closing(Journal(harness.drills / "killed", harness.site.clock)) as journal:
-        journal.write("drill.begin", site=harness.world.inventory.site)
-        journal.write(PLANNED, plan=plan)
 
 
 def accept_redeploy_without_project_name(world, plan):

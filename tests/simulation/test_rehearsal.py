@@ -18,15 +18,12 @@ from blackstart.rehearsal import copy_inspection as copy_look
 from blackstart.rehearsal.faults import restore_and_start_guests
 from blackstart.rehearsal.model import RestoreBatch
 from blackstart.simulation.world import World
-from tests.support.drills.fault_families import copies, shared_site
+from tests.support.copies.rehearsal_scenario import SCENARIO, SCENARIOS, TURN
+from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies
 from tests.support.drills.harness import Harness
-from tests.support.paths import ROOT
 
-SCENARIOS = ROOT / "scenarios"
-SCENARIO = runpy.run_path(str(SCENARIOS / "test_restore.py"))
 LOST = runpy.run_path(str(SCENARIOS / "test_node_lost.py"))
-TURN = RestoreBatch(host="a1", copies=copies("box", "dns1"))
 
 
 def rehearsed(

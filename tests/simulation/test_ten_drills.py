@@ -26,9 +26,9 @@ from blackstart.monitoring.schedule import Schedule, format_service
 from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
 from blackstart.runtime import location
 from tests import preloaded
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 from tests.support.servers.notification_receiver import Receiver
-from tests.unit.plugin.test_plugin import inventory_text
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 CONFTEST = f"""

@@ -26,8 +26,8 @@ from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 from tests.support.drills.fault_families import mark, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.guards.refusal_cases import REFUSED
 from tests.support.sites.simulated import site_of, twins_of
-from tests.unit.safety.test_every_guard_can_refuse import REFUSED
 
 SITE = shared_site()
 STOP = stop_service("box", "docker.service")

@@ -18,10 +18,10 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.faults.base import FaultPlan, Reversibility
 from blackstart.safety.guard import GUARDS, Request, run_guards
 from blackstart.verification import checks
-from tests.sites.test_ceph import ceph
-from tests.sites.test_declaring_less import Lab
-from tests.sites.test_k3s_etcd import LOGIN, ON_NODES, k3s_facts
-from tests.sites.test_preconditions import UPS, backup, never_down, on
+from tests.support.sites.ceph_site import ceph
+from tests.support.sites.editable_site import Lab
+from tests.support.sites.k3s_site import LOGIN, ON_NODES, k3s_facts
+from tests.support.sites.precondition_cases import UPS, backup, never_down, on
 from tests.support.sites.site_loader import site_answer
 
 SHARED = ("quorum", "redundancy", "busy", "storage", "ups", "guest-locks", "never-down")

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from tests.support.vendors.ceph_hosts import HOSTS, NO_KEYRING, TIMEOUT, output
-
-
-def ceph(*arguments, **changes):
-    return {host: {"ceph": "\n".join(output(host, *arguments, **changes))} for host in HOSTS}
+from tests.support.sites.ceph_site import ceph
+from tests.support.vendors.ceph_hosts import NO_KEYRING, TIMEOUT
 
 
 def test_reboot_is_no_go_while_ceph_is_degraded(before_reboot):

@@ -13,8 +13,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import decide
 from tests.support.sites import site_loader
-
-from .test_sites import checked
+from tests.support.sites.site_checks import checked
 
 
 def test_each_node_may_be_rebooted(

@@ -15,7 +15,7 @@ from blackstart.graph.builder import boot_inputs
 from blackstart.model.act import parse_act
 from blackstart.model.impact import impact
 from blackstart.safety.guard import Request, run_guards
-from tests.sites.test_declaring_less import ASKED_GUARDS, Lab, inventory_of, verify
+from tests.support.sites.editable_site import ASKED_GUARDS, Lab, inventory_of, verify
 
 
 @pytest.fixture

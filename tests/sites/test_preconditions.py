@@ -10,6 +10,7 @@ from blackstart.model.facts import ProxmoxClusterFacts
 from blackstart.model.finding import Origin
 from blackstart.model.observed import Observed
 from tests.support.checks.check_runner import CHECKS
+from tests.support.sites.precondition_cases import UPS, backup, never_down, on, task
 from tests.support.sites.site_loader import site_answer
 
 WEB, PIHOLE = "nodes/pve1/qemu/100/config", "nodes/pve2/lxc/101/config"
@@ -21,7 +22,6 @@ RESHAPE = (
     "      [=>...................]  reshape =  5.1% (50000000/976630464) finish=90.0min"
 )
 MOUNT = {"mounted +": "192.0.2.11:/srv/backup /mnt/backup nfs4 rw,vers=4.2 0 0"}
-UPS = {"ups": {"host": "pve2", "name": "big"}}
 PBS = {"storage": "pbs", "type": "pbs", "server": "192.0.2.31", "content": "backup"}
 WITH_PBS = {"storage": [*site_answer("storage", "two-nodes"), PBS]}
 
@@ -31,30 +31,12 @@ def decide(before_reboot):
     return partial(before_reboot, site="two-nodes", checks=CHECKS / "test_clusters.py")
 
 
-def task(kind, node, log=None, subject="101"):
-    entry = {"type": kind, "node": node, "id": subject, "user": "root@pam", "upid": "UPID:1"}
-    logs = {f"nodes/{node}/tasks/UPID:1/log": [{"n": 1, "t": log}]} if log else {}
-    return {"cluster/tasks": [entry], **logs}
-
-
-def backup(node, storage):
-    return task("vzdump", node, f"INFO: starting new backup job: vzdump 101 --storage {storage}")
-
-
 def migration(target):
     return task("vzmigrate", "pve2", f"starting migration of CT 101 to node '{target}' (192.0.2.9)")
 
 
 def locked(path, lock):
     return {path: site_answer(path, "two-nodes") | {"lock": lock}}
-
-
-def on(host, **sections):
-    return {"host_sections": {host: sections}}
-
-
-def never_down(*members):
-    return {"never_down": {"names": {"any_of": list(members)}}}
 
 
 def results(decision):

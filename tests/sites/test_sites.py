@@ -15,21 +15,12 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.applicability import apply_not_applicable
-from blackstart.model.finding import FINDINGS, Finding, decide
-from tests.support.checks.check_runner import CHECKS
-from tests.support.common import inline_pytest
+from blackstart.model.finding import decide
 from tests.support.sites import site_loader
+from tests.support.sites.site_checks import checked
 
 OWNERS_WORD = re.compile(r"power_returns_by_itself|configuration_copy_.*")
 """No host shows what follows a power cut, or where copies are kept: both are declared."""
-
-
-def checked(pytester: pytest.Pytester, path: Path) -> tuple[Finding, ...]:
-    """What every check says of the site, asked as ``verify`` asks."""
-    words = ("--inventory", str(path / "inventory.yaml"), "--findings", "found.json")
-    quiet = ("-q", "--tb=no", "--assert=plain", "--together")
-    inline_pytest.run(pytester, str(CHECKS), *words, *quiet)
-    return FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
 
 
 def thankful(path: Path) -> set[str]:

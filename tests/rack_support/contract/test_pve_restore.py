@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.rack.standins.pve.commands import guestcommand, pct, qm
 from blackstart.rack.standins.pve.errors import Died
-from tests.contract.test_pve_backups import CT, VM, archived
+from tests.support.vendors.pve_backups import CT, VM, archived
 from tests.support.vendors.pve_site import SiteNode
 
 Run = Callable[[str], tuple[int, str, str]]

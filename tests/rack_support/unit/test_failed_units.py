@@ -12,7 +12,10 @@ import pytest
 from blackstart.rack import failed_units, readiness
 from blackstart.rack.errors import MachineError
 from tests.rack_support.unit.programs import program
-from tests.rack_support.unit.test_readiness import home, rack  # noqa: F401 - fixtures
+from tests.support.rack.fake_rack import (
+    home,  # noqa: F401 - fixtures
+    rack,  # noqa: F401 - fixtures
+)
 from tests.support.rack.small_topology import SMALL
 
 UNIT = "mnt-nas-vms.mount"

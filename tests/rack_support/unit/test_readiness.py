@@ -3,53 +3,22 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 from pathlib import Path
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from blackstart.rack import client, enter, readiness, record
+from blackstart.rack import enter, readiness, record
 from blackstart.rack.errors import MachineError
 from blackstart.rack.home import Home
 from tests.rack_support.unit.programs import program
+from tests.support.rack.fake_rack import NAMES, Rack, home, rack
 from tests.support.rack.small_topology import SMALL
 
-NAMES = ["one", "two", "inner"]
+__all__ = ["home", "rack"]  # fixtures
+
+
 WORDS = "printf '%s %s %s\\n%s\\n'"
 """For a made-up ssh: how a machine says what keeps a guest from answering."""
-
-
-class Rack:
-    """``opens`` says what answers at each look; ``wants`` how many processors its machines want."""
-
-    def __init__(self) -> None:
-        self.opens: Iterator[list[str]] = iter([NAMES])
-        self.wants = 0.0
-        self.asked: list[list[str]] = []
-
-    def call(self, _method: str, path: str, **_: float) -> dict[str, list[str]]:
-        self.asked.append(parse_qs(urlsplit(path).query)["name"])
-        return {"open": next(self.opens, [])}
-
-
-@pytest.fixture
-def rack(monkeypatch: pytest.MonkeyPatch) -> Rack:
-    made = Rack()
-    monkeypatch.setattr(client, "call", made.call)
-    monkeypatch.setattr(enter, "nsenter_prefix", list)
-    monkeypatch.setattr(readiness, "POLL_S", 0.01)
-    monkeypatch.setattr(readiness, "REST_S", 0.3)
-    monkeypatch.setattr(readiness._StartProgress, "peak_cpu_demand", lambda _: made.wants)
-    return made
-
-
-@pytest.fixture
-def home(tmp_path: Path) -> Home:
-    for machine in SMALL.machines:
-        (tmp_path / machine.name).mkdir()
-        (tmp_path / machine.name / "serial.log").write_text("booting")
-    return Home(tmp_path)
 
 
 def test_rack_startup_logs_in_to_machines_only_after_all_hosts_respond(

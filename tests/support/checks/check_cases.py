@@ -23,7 +23,17 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.maas_facts import DnsRecord, MaasFacts
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.plugin import looking as pytest_facts
+from tests.support.checks import backup_cases as backups
+from tests.support.checks import cluster_cases as clusters
+from tests.support.checks import dns_cases as names
+from tests.support.checks import guest_cases as guests
+from tests.support.checks import guest_network_cases as networks
+from tests.support.checks import host_cases as hosts
+from tests.support.checks import k3s_cases as k3s
+from tests.support.checks import kubernetes_cases as kubernetes
+from tests.support.checks import libvirt_cases as libvirt
 from tests.support.checks import look_power
+from tests.support.checks import maas_cases as maas
 from tests.support.checks.check_runner import CHECKS, asked_by, call, checks_in
 from tests.support.checks.host_boots import SUBJECTS, rewritten
 from tests.support.checks.host_boots import well as well_host
@@ -37,16 +47,6 @@ from tests.support.invariants.drill_evidence import site as drilled
 from tests.support.paths import ROOT
 from tests.support.sites import graph_sites, power_sites
 from tests.support.sites import guest_addresses as addresses
-from tests.unit.checks import test_backups as backups
-from tests.unit.checks import test_cluster as clusters
-from tests.unit.checks import test_guest_network as networks
-from tests.unit.checks import test_guests as guests
-from tests.unit.checks import test_host as hosts
-from tests.unit.checks import test_k3s as k3s
-from tests.unit.checks import test_kubernetes as kubernetes
-from tests.unit.checks import test_libvirt as libvirt
-from tests.unit.checks import test_maas as maas
-from tests.unit.checks import test_names as names
 from tests.unit.clusters.building import cluster
 from tests.unit.clusters.building import member as cluster_member
 

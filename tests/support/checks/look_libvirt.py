@@ -19,7 +19,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.libvirt_guests import LXC, QEMU
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from tests.support.checks.proxmox_cases import mount, mounted
-from tests.unit.drivers.test_libvirt import INFO, UUID
+from tests.support.vendors.fake_virsh import INFO, UUID
 
 LIBVIRT = "libvirt."
 

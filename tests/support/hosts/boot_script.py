@@ -44,3 +44,17 @@ def asked(
             said = tuple(line.replace(f"{real}/", f"/{path}/") for line in said)
         answers[name] = replace(answer, lines=said)
     return parse_boot_facts("here", answers)
+
+
+def told(name: str, tools: Path, **places: Path) -> HostBootFacts:
+    """The facts of one section, with these paths in place of those that begin so."""
+    section = next(item for item in SECTIONS if item.name == name)
+    line = section.line
+    for real, path in places.items():
+        line = line.replace(f"/{real.replace('_', '/')}", str(path))
+    answers = {item.name: SectionOutput(error="not asked") for item in SECTIONS}
+    said = run(LocalRunner(tools), "here", [replace(section, line=line)], timeout_s=60)
+    lines = said[name].lines
+    for real, path in places.items():
+        lines = tuple(text.replace(str(path), f"/{real.replace('_', '/')}") for text in lines)
+    return parse_boot_facts("here", {**answers, name: replace(said[name], lines=lines)})

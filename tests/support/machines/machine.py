@@ -230,3 +230,11 @@ def machine(
         yield made
     finally:
         made.power_cut()
+
+
+WRITABLE_ETC = """\
+mkdir "$top/upper" "$top/work"
+mount -t overlay -o "lowerdir=/etc,upperdir=$top/upper,workdir=$top/work" etc ./etc
+mount -t tmpfs machine ./etc/systemd
+mkdir ./etc/systemd/system
+"""

@@ -56,3 +56,7 @@ def ordering(after, idle=(), triggers=None):
         lines += [f"TriggeredBy={(triggers or {}).get(unit, '')}"]
         lines += [f"ActiveState={'inactive' if unit in idle else 'active'}", ""]
     return parse_ordering(lines)
+
+
+def client(port, address):
+    return host({APP: service(**connected(port, address))})

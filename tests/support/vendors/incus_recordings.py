@@ -26,8 +26,8 @@ from tests.support.machines.machine import Machine
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
+from tests.support.vendors.fake_virsh import Host
 from tests.support.vendors.libvirt_recordings import TELL_AGAIN, WRITE_DOWN
-from tests.unit.drivers.test_libvirt import Host
 
 HERE = ROOT / "tests/machine"
 VERSIONS = tuple(sorted(file.stem.partition("-")[2] for file in HERE.glob("incus-*.answers")))

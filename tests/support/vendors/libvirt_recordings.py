@@ -21,7 +21,7 @@ from tests.support.machines.libvirtd import libvirt_host
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-from tests.unit.drivers.test_libvirt import Host
+from tests.support.vendors.fake_virsh import Host
 
 HERE = ROOT / "tests/machine"
 VERSIONS = tuple(sorted(file.stem.partition("-")[2] for file in HERE.glob("libvirt-*.answers")))

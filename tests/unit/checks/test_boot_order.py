@@ -12,6 +12,8 @@ from blackstart.graph.build import boot_graph
 from blackstart.graph.builder import BootInputs
 from blackstart.model.proxmox_facts import StorageDefinition
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import CONFTEST as SIMULATED
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import (
@@ -23,8 +25,6 @@ from tests.support.sites.graph_sites import (
     with_fstab,
     with_guest,
 )
-from tests.unit.plugin.test_plugin import CONFTEST as SIMULATED
-from tests.unit.plugin.test_plugin import inventory_text
 
 CONFTEST = """
 import pytest

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.errors import InventoryError
 from blackstart.loader.inventory import load
-from tests.unit.plugin.test_plugin import inventory_text
+from tests.support.drills.plugin_runner import inventory_text
 
 
 def load_with(tmp_path, **changes):

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.facts import Observed
+from tests.support.checks.k3s_cases import CONFTEST
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
-from tests.unit.checks.test_k3s import CONFTEST
-from tests.unit.plugin.test_plugin import inventory_text
 
 Offers = dict[str, Observed[tuple[str, ...]]]
 

@@ -18,7 +18,7 @@ from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.model.domain_needs import DomainRequirement
 from tests.support.checks.host_boots import answers
 from tests.support.checks.look_files import Look
-from tests.unit.drivers.test_libvirt import ANSWERS, INFO, UUID, Host
+from tests.support.vendors.fake_virsh import ANSWERS, INFO, UUID, Host
 
 QEMU = "xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'"
 

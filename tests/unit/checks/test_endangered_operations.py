@@ -25,7 +25,9 @@ from tests.support.checks.check_cases import (
     waiting,
 )
 from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.cluster_cases import device_at
 from tests.support.checks.host_boots import fstab, well
+from tests.support.checks.maas_cases import DNS
 from tests.support.checks.proxmox_cases import Given, config, ha, managing, stores
 from tests.support.checks.proxmox_cases import site as cluster_site
 from tests.support.invariants.drill_evidence import document, seen, site
@@ -33,9 +35,7 @@ from tests.support.sites import graph_sites
 from tests.support.sites import guest_addresses as addresses
 from tests.support.sites.guest_addresses import BOX_AT
 from tests.support.sites.proxmox_site import STORES, cluster
-from tests.unit.checks.test_cluster import device_at
-from tests.unit.checks.test_maas import DNS
-from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
+from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
 
 COLD = ("cold-start",)
 KINDS = {"cold-start", "reboot", "upgrade"}

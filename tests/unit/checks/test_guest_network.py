@@ -10,16 +10,11 @@ from blackstart.errors import Found, Unproven
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import unknown_record
 from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.guest_network_cases import RED, TAGGED, given
 from tests.support.checks.host_boots import rewritten, well
-from tests.support.checks.proxmox_cases import config, nothing_seen, site
+from tests.support.checks.proxmox_cases import nothing_seen
 
 CHECK = checks_in("test_guest_network")["guest_has_its_bridges"]
-TAGGED = "virtio=BC:24:11:00:00:01,bridge=vmbr0,tag=3"
-
-
-def given(facts: HostBootFacts | None = None, **cards: str) -> dict[str, Any]:
-    """The guest with these cards, on a node that says this of its boot."""
-    return site(config(**cards), host_boot_facts={"a1": facts or well()})
 
 
 @pytest.mark.parametrize("card", [TAGGED, TAGGED.replace("tag=3", "tag=10"), TAGGED[:-6]])
@@ -30,19 +25,6 @@ def test_guest_bridge_check_passes_when_the_bridge_carries_the_vlan(card: str) -
 def test_guest_bridge_check_accepts_any_tag_on_a_non_vlan_aware_bridge() -> None:
     plain = rewritten("files", "bridge-vlan-aware yes", "bridge-fd 0")
     call(CHECK, given(plain, net0=TAGGED.replace("tag=3", "tag=77")))
-
-
-RED: list[tuple[dict[str, Any], str]] = [
-    (
-        given(net0=TAGGED.replace("vmbr0", "vmbr9")),
-        "box would not start.*: net0: there is no bridge vmbr9 on a1",
-    ),
-    (given(net0=TAGGED.replace("tag=3", "tag=77")), "net0: vmbr0 does not carry VLAN 77 .*2-4 10"),
-    (
-        given(rewritten("files", "iface vmbr0", "iface vmbr1"), net1=TAGGED),
-        "net1: bridge vmbr0 was created by hand and is gone after a reboot",
-    ),
-]
 
 
 @pytest.mark.parametrize(("case", "told"), RED, ids=[told for _, told in RED])

@@ -19,13 +19,10 @@ from tests.support.checks.host_boots import (
     saying,
     well,
 )
-from tests.support.checks.host_drifts import NFS, Drift, crypttab, engine, unit
-from tests.support.checks.host_drifts import RED as HOST_RED
-from tests.support.checks.start_drifts import START_RED
-from tests.support.checks.storage_drifts import STORAGE_RED, sdn, zfs
+from tests.support.checks.host_cases import ENCRYPTED, RED
+from tests.support.checks.host_drifts import NFS, Drift, engine, unit
+from tests.support.checks.storage_drifts import sdn, zfs
 from tests.support.invariants.drill_evidence import document, site
-
-RED = [*HOST_RED, *STORAGE_RED, *START_RED]
 
 
 @pytest.mark.parametrize("check", checks())
@@ -49,8 +46,6 @@ def test_host_checks_are_unproven_when_the_host_is_unreachable(check: str) -> No
         assert ask(check, facts).verdict == "unproven"
 
 
-# crypttab has no line on the healthy host, so what else its check reads shows with one.
-ENCRYPTED = crypttab("c UUID=1 none nofail")
 READS = {
     "fstab_is_understood": {"malformed_fstab_lines"},
     "network_mount_names_its_server_by_address": {"fstab", "hosts_file"},

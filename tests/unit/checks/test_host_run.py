@@ -10,37 +10,12 @@ import pytest
 from blackstart.model.subjects import hosts_with_ssh_login
 from blackstart.plugin.checks import FINDINGS
 from tests.support.checks.host_boots import SUBJECTS, checks, well
+from tests.support.checks.host_conftest import CONFTEST
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.invariants.drill_evidence import document
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
-from tests.unit.plugin.test_plugin import inventory_text
-
-CONFTEST = """
-import pytest
-from blackstart.model.facts import SiteFacts
-from blackstart.drivers.reachability import Reachability
-from blackstart.model.host_boot import HostBootFacts
-
-class Site:
-    state_readers = None
-    readiness = None
-    greetings = {{}}
-    reachability = Reachability()
-
-    def __init__(self, inventory):
-        self.inventory = inventory
-
-    def facts(self):
-        return SiteFacts(taken_at=0.0)
-
-    def host_boots(self):
-        return {{"a1": HostBootFacts.model_validate_json({facts!r})}}
-
-@pytest.fixture(scope="session")
-def site(inventory):
-    return Site(inventory)
-"""
 
 
 def test_every_host_check_produces_one_finding_per_host(pytester: pytest.Pytester) -> None:

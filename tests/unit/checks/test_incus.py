@@ -30,10 +30,10 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State
 from tests.support.checks.host_boots import answers
 from tests.support.checks.look_files import Look
+from tests.support.sites.discovered_domains import found
 from tests.support.sites.doctor_site import NoPower, contacts
+from tests.support.vendors.fake_virsh import Host
 from tests.support.vendors.incus_recordings import NODE, SECRET, declared, mac, recorded, site
-from tests.unit.discover.test_domains import found
-from tests.unit.drivers.test_libvirt import Host
 
 VERSION = "6.0.4"
 NO_SYSTEMD = "! Error: Command not found\n= 127"

@@ -27,13 +27,13 @@ from blackstart.probes.plan import probes_for
 from blackstart.probes.tcp import TcpProbe
 from tests.support.checks.check_runner import checks_in
 from tests.support.invariants.drill_evidence import document, good, put, seen
+from tests.support.servers.fake_dns import Clock, Server
 from tests.support.servers.loopback import DnsServer
 from tests.support.sites import graph_sites
+from tests.support.sites.discovered_guests import CARD, MAC, guest
 from tests.support.sites.guest_addresses import BOX, agreeing, config
 from tests.support.sites.guest_addresses import inventory as site
 from tests.unit.collect.local import ScriptedRunner
-from tests.unit.collect.test_name_round import Clock, Server
-from tests.unit.discover.test_addresses import CARD, MAC, guest
 
 HOME = """\
 site: home

@@ -9,58 +9,16 @@ from typing import Any
 import pytest
 
 from blackstart.model.facts import Observed
-from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
+from tests.support.checks.k3s_cases import CONFTEST, cluster, node, seen, server
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
-from tests.unit.plugin.test_plugin import inventory_text
-
-CONFTEST = """
-import pytest
-from blackstart.model.facts import SiteFacts
-
-@pytest.fixture(scope="session")
-def facts():
-    return SiteFacts.model_validate_json({text!r})
-"""
-
-
-def seen(value: Any, source: str) -> Observed[Any]:
-    return Observed[Any](value=value, source=source)
-
-
-def server(address: str, **changes: Any) -> K3sServer:
-    """A server of which all is well but for the facts in ``changes``."""
-    made = K3sServer(
-        address=address,
-        failing=seen((), f"readyz {address}"),
-        carried=seen((address, "127.0.0.1"), f"tls {address}"),
-        verified=seen(True, f"tls {address}"),
-    )
-    return made.model_copy(update=changes)
-
-
-def node(name: str, address: str, **changes: Any) -> K3sNode:
-    made = K3sNode(name=name, ready=True, why="KubeletReady", addresses=(address,))
-    return made.model_copy(update=changes)
-
-
-def cluster(nodes: list[K3sNode], servers: dict[str, K3sServer]) -> K3sFacts:
-    return K3sFacts(
-        version=seen("v1.33.6+k3s1", "api"), nodes=seen(tuple(nodes), "api nodes"), servers=servers
-    )
-
 
 WELL = cluster(
     [node("k1", "10.0.0.104"), node("k3s-vm-2", "10.0.0.9")],
     {"k1": server("10.0.0.104"), "10.0.0.9:6443": server("10.0.0.9")},
 )
-
-
-def declared() -> Inventory:
-    """An inventory with k3s."""
-    k3s = {"servers": ["k1"], "token": "env:T", "ca": "file:/etc/ca.pem"}
-    return Inventory.model_validate({**json.loads(inventory_text()), "k3s": k3s})
 
 
 def check(

@@ -11,16 +11,14 @@ import pytest
 from blackstart.drivers.maas.answers import parse_rack_controllers
 from blackstart.model.facts import unknown_record
 from blackstart.model.maas_facts import MaasFacts, RackController, RackService
+from tests.support.checks.k3s_cases import CONFTEST
+from tests.support.checks.maas_cases import DNS, QUIET
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.invariants.drill_evidence import seen
 from tests.support.paths import ROOT
 from tests.support.sites.maas_site import IMAGE, LAN, WELL, rack
 from tests.support.vendors.dhcpd_files import RECORDED
-from tests.unit.checks.test_k3s import CONFTEST
-from tests.unit.plugin.test_plugin import inventory_text
-
-QUIET = WELL.model_copy(update={"auto_imports_images": seen(False, "maas config")})
-DNS = {"dns_rack": RackService(status="dead", info="named is not running")}
 
 
 def check(

@@ -7,36 +7,12 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.facts import SiteFacts
 from tests.support.checks.check_runner import checks_in
-from tests.support.invariants.drill_evidence import facts, lost, seen, site
+from tests.support.checks.dns_cases import WELL, answering, lab
+from tests.support.invariants.drill_evidence import lost, seen, site
 
 CHECK = checks_in("test_names")["name_server_gives_every_declared_name"]
-WEB, ADS = "web.lab.test", "ads.example.net"
-
-
-def lab() -> Inventory:
-    return site(
-        dns={
-            "servers": {"one": {"address": "192.0.2.61", "guest": "box"}},
-            "names": {WEB: {"addresses": ["192.0.2.61"]}, ADS: {"addresses": ["0.0.0.0"]}},
-        }
-    )
-
-
-def answering(**names: Observed[tuple[str, ...]]) -> SiteFacts:
-    """What the server answered to ``web`` and ``ads``."""
-    told = {"web": WEB, "ads": ADS}
-    return facts("first").model_copy(
-        update={"dns_answers": {f"one/{told[key]}": value for key, value in names.items()}}
-    )
-
-
-WELL: dict[str, Any] = {
-    "web": seen(("192.0.2.61",), "dns @192.0.2.61: web.lab.test A"),
-    "ads": seen(("0.0.0.0",), "dns @192.0.2.61: ads.example.net A"),
-}
 
 
 def test_dns_check_passes_when_answers_match_the_inventory() -> None:

@@ -11,11 +11,11 @@ from blackstart.model.facts import SiteFacts, unknown_record
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from tests.support.checks.check_runner import call, checks_in
+from tests.support.checks.cluster_cases import device_at
 from tests.support.checks.host_boots import well
 from tests.support.checks.proxmox_cases import Given, assert_red, assert_unproven, site
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.proxmox_site import document, facts, inventory, plan, row
-from tests.unit.checks.test_cluster import device_at
 
 FILES = ("test_cluster",)
 CHECK = "quorum_device_is_no_guest"

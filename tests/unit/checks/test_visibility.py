@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.facts import HostFacts, Observed, unknown_record
+from tests.support.checks.k3s_cases import CONFTEST
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
-from tests.unit.checks.test_k3s import CONFTEST
-from tests.unit.plugin.test_plugin import inventory_text
 
 FIRST, SECOND = "c1f9a1c0-0000-4000-8000-000000000001", "c1f9a1c0-0000-4000-8000-000000000002"
 CLOSED = "a2: `ssh: none` in the inventory"

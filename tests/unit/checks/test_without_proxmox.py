@@ -10,13 +10,13 @@ import pytest
 from blackstart.drivers.absent import NoGuestControl
 from blackstart.model.finding import FINDINGS
 from blackstart.model.inventory import Inventory
+from tests.support.checks import libvirt_cases as libvirt
 from tests.support.checks.check_runner import CHECKS
 from tests.support.checks.host_boots import well
+from tests.support.checks.host_conftest import CONFTEST
 from tests.support.common import inline_pytest
 from tests.support.invariants.drill_evidence import document, facts, seen
 from tests.support.paths import ROOT
-from tests.unit.checks import test_libvirt as libvirt
-from tests.unit.checks.test_host_run import CONFTEST
 
 POWER = {"power_returns": {"until": "2999-01-01", "seen": "its firmware"}}
 

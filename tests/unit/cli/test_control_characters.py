@@ -16,7 +16,7 @@ from blackstart.ui.console import Console
 from blackstart.ui.streams import FilteredStream
 from tests.support.common import inline_pytest
 from tests.support.paths import ROOT
-from tests.unit.cli.test_verify import Home
+from tests.support.verify.command_line import Home
 
 HOSTILE = "\x1b[35m\x1b]0;title\x07\x9b2J\r\x08\u202e"
 RAW = re.compile("\x1b\\[35m|\x1b]0|[\x07\x08\r\x9b\u202e]")

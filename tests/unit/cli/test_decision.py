@@ -7,29 +7,10 @@ from datetime import date
 import pytest
 
 from blackstart.model.act import Act, parse_act
-from blackstart.model.finding import Breaks, Finding, Severity, decide, expired_acceptance_findings
+from blackstart.model.finding import Breaks, Severity, decide, expired_acceptance_findings
 from blackstart.model.verdict import Verdict
 from tests.support.sites.inventories import small_site
-
-TODAY = date(2026, 6, 15)
-
-
-def finding(target: str, verdict: Verdict = Verdict.PASS, **more: object) -> Finding:
-    body = {
-        "check": "guest_starts_with_its_node",
-        "target": target,
-        "verdict": verdict,
-        "severity": Severity.CRITICAL,
-        "breaks": Breaks.BOOT,
-        "claim": "It does.",
-    }
-    return Finding.model_validate(body | more)
-
-
-INVENTORY = small_site()
-NODE = next(iter(INVENTORY.nodes))
-GUEST = next(iter(INVENTORY.guests_of(NODE)))
-OTHER = next(name for name in INVENTORY.nodes if name != NODE)
+from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
 
 
 def test_decision_is_go_when_all_checks_pass() -> None:

@@ -15,9 +15,9 @@ from blackstart.model.verdict import Verdict
 from blackstart.rack import host, record
 from blackstart.rack.record import Record
 from blackstart.replay.records import replay_digest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 from tests.support.rack import incident_drifts
-from tests.unit.plugin.test_plugin import inventory_text
 
 RACK = str(ROOT / "inventory/rack.yaml")
 

@@ -16,8 +16,8 @@ from blackstart.cli.init import init
 from blackstart.rack import enter
 from tests import preloaded
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
-from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
 
 
 def write(folder: Path) -> int:

@@ -15,8 +15,8 @@ import pytest
 from blackstart.runtime import location
 from tests import preloaded
 from tests.support.sites import site_loader
+from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
-from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, site
 
 MOST_COMMANDS = 10
 SIMULATED = """

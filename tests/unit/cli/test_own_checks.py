@@ -13,9 +13,9 @@ from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, dedupl
 from blackstart.model.verdict import Verdict
 from blackstart.runtime.shipped import PACKAGE, shipped_argument
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import CONFTEST, SCENARIO, inventory_text
 from tests.support.paths import ROOT
 from tests.support.servers import sshd
-from tests.unit.plugin.test_plugin import CONFTEST, SCENARIO, inventory_text
 
 CHECK = '''
 import pytest

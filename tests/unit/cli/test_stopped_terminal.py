@@ -11,8 +11,9 @@ import threading
 import time
 from pathlib import Path
 
+from tests.support.common.terminal import read_all
+from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
-from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
 
 SCENARIO = """
 import os, termios
@@ -27,14 +28,6 @@ def test_reboot(drill):
         drill.recovers(guests_boot("a1"))
 """
 BOUND_S = 300.0
-
-
-def read_all(terminal: int, printed: list[bytes]) -> None:
-    while True:
-        try:
-            printed.append(os.read(terminal, 65536))
-        except OSError:  # its last writer has gone
-            return
 
 
 def test_drill_reverts_its_fault_while_terminal_output_is_paused_with_ctrl_s(

@@ -13,7 +13,7 @@ from blackstart.errors import ScenarioError
 from blackstart.model.parts import Path
 from tests.support.common import inline_pytest
 from tests.support.docs import authoring
-from tests.unit.plugin.test_plugin import inventory_text
+from tests.support.drills.plugin_runner import inventory_text
 
 SCENARIO = """
 import pytest

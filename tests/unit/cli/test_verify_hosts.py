@@ -16,8 +16,8 @@ from blackstart.errors import Unreachable
 from blackstart.model.cause import needs_root_cause
 from blackstart.model.circumstances import Here, Route
 from blackstart.model.observed import Observed
+from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, plain, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
-from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, plain, site
 
 
 def verify(home: Site, *words: str, known: str = "known_hosts") -> Typed:

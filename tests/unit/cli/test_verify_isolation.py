@@ -10,8 +10,8 @@ import pytest
 
 from blackstart.ui import progress
 from tests.support.common import inline_pytest
-from tests.unit.cli.test_verify import Home
-from tests.unit.plugin.test_plugin import CONFTEST
+from tests.support.drills.plugin_runner import CONFTEST
+from tests.support.verify.command_line import Home
 
 STAYS_OFF = "guest_starts_with_its_node"
 """The shipped check that fails for the guest ``box`` on the site of these tests."""

@@ -16,8 +16,8 @@ from blackstart.drivers.sections import SectionOutput, build_script, split_outpu
 from blackstart.hoststate.recovery import Status
 from blackstart.model.act import REBOOT
 from blackstart.safety.guards.redundancy import ClustersSurvive
-from tests.unit.drivers.test_kubectl import below, install
-from tests.unit.hoststate.test_clusters import compare_site, host
+from tests.support.states.cluster_states import compare_site, host
+from tests.support.vendors.fake_kubectl import below, install
 
 from .building import INVENTORY, only_cluster
 

@@ -2,8 +2,9 @@
 
 import pytest
 
+from tests.support.hosts.boot_script import told
+
 from .local import tool
-from .test_boot_start import told
 
 OLD, NEW = "2.06-13+deb12u2", "2.12-1~bpo12+1"
 READS = "echo zfs"

@@ -6,33 +6,16 @@ from __future__ import annotations
 import json
 import os
 import sys
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
-from blackstart.drivers.sections import SectionOutput, run
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.collect.host.boot import SECTIONS
+from blackstart.drivers.sections import run
 from blackstart.model.host_docker import DockerFacts, Starter
-from tests.support.hosts.boot_script import asked
+from tests.support.hosts.boot_script import asked, told
 
 from .local import LocalRunner, tool
-
-
-def told(name: str, tools: Path, **places: Path) -> HostBootFacts:
-    """The facts of one section, with these paths in place of those that begin so."""
-    section = next(item for item in SECTIONS if item.name == name)
-    line = section.line
-    for real, path in places.items():
-        line = line.replace(f"/{real.replace('_', '/')}", str(path))
-    answers = {item.name: SectionOutput(error="not asked") for item in SECTIONS}
-    said = run(LocalRunner(tools), "here", [replace(section, line=line)], timeout_s=60)
-    lines = said[name].lines
-    for real, path in places.items():
-        lines = tuple(text.replace(str(path), f"/{real.replace('_', '/')}") for text in lines)
-    return parse_boot_facts("here", {**answers, name: replace(said[name], lines=lines)})
-
 
 ENGINE = """\
 case "$*" in

@@ -11,19 +11,13 @@ from blackstart.collect.host.by_hand import parse_leftover_programs
 from blackstart.collect.host.network import read_ssh_addresses
 from blackstart.model.host_by_hand import IscsiSession, ManualProcess
 from blackstart.model.host_podman import PodmanContainer
+from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
 
 from .local import tool
 
 TARGET = "iqn.2005-10.test.lab:data"
 RESTART = "podman-restart.service"
-
-
-def write(top: Path, name: str, text: str = "") -> Path:
-    path = top / name
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(text)
-    return path
 
 
 def podman(top: Path, *, root_has_run_it: bool = True) -> tuple[PodmanContainer, ...]:

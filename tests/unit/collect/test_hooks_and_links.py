@@ -10,10 +10,10 @@ from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import SectionOutput
 from tests.support.checks.host_boots import answers, ask
 from tests.support.checks.look_files import shown
+from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
 
 from .local import tool
-from .test_by_hand import write
 
 
 def test_keys_of_daemons_and_of_netplan_stay_on_the_host() -> None:

@@ -15,8 +15,7 @@ from blackstart.collect.k3s import collect_k3s
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.facts import CertificateFacts, Observed, SiteFacts, unknown_record
 from blackstart.model.k3s_facts import K3sNode
-
-from .test_site import collector
+from tests.support.sites.site_collector import collector
 
 NODES = (
     K3sNode(name="k1", ready=True, why="KubeletReady", addresses=("10.0.0.71",)),

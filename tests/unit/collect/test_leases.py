@@ -8,8 +8,7 @@ from blackstart.collect.leases import try_leases
 from blackstart.model.dhcp_facts import LeaseTrial
 from blackstart.model.inventory import DhcpServer
 from blackstart.model.observed import Observed
-
-from .test_site import INVENTORY
+from tests.support.sites.site_collector import INVENTORY
 
 
 class Client:

@@ -11,11 +11,11 @@ import pytest
 
 from blackstart.model.host_storage import MountOption, PoolImport
 from tests.support.checks.host_boots import ask, fstab, well
+from tests.support.common.files import write
 from tests.support.common.privileges import may_mount
 from tests.support.hosts.boot_script import asked
 
 from .local import tool
-from .test_by_hand import write
 
 
 def run(top, *sections, places):

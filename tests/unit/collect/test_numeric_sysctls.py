@@ -9,9 +9,8 @@ import pytest
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.hoststate.subjects import ports
+from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
-
-from .test_by_hand import write
 
 REAL = Path("/proc/sys/kernel/pid_max")
 

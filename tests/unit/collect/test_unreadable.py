@@ -27,8 +27,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.cause import needs_root_cause
 from blackstart.upgrades import collect as due
-
-from .test_read_only import objections
+from tests.support.hosts.read_only_commands import objections
 
 NOBODY = 65534
 

@@ -9,10 +9,10 @@ import pytest
 
 from blackstart.collect.host.wireguard import WIREGUARD
 from tests.support.checks.host_boots import ask
+from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
 
 from .local import LocalRunner, tool
-from .test_by_hand import write
 
 KEY, SECRET = "Ph/ne+00" + "A" * 35 + "=", "s3cr3t" * 7 + "A="
 QUICK = "etc/wireguard/wg0.conf"

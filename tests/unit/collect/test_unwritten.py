@@ -11,10 +11,10 @@ from blackstart.collect.host.unwritten import parse_runtime_only_settings
 from blackstart.model.host_boot import Condition, PasswordPrompt, UserUnit
 from blackstart.model.host_by_hand import SETTINGS, UnsavedSetting
 from tests.support.checks.host_boots import ask, saying
+from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
 
 from .local import tool
-from .test_by_hand import write
 
 
 def unwritten(top: Path, **files: str) -> tuple[UnsavedSetting, ...]:

@@ -2,41 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from blackstart.discover.entrance import Entrance, maas_url, parse_proxmox_url
 from blackstart.errors import UsageError
-from blackstart.model.facts import GuestFacts, Observed, unknown_record
 from blackstart.model.guest_address import Known, Unknown, address_of, reserved_by_mac
 from blackstart.model.maas_facts import Reservation, ReservationKind
-from blackstart.model.survey import GuestSeen
+from tests.support.sites.discovered_guests import CARD, LOST, MAC, SECOND, guest
 
-MAC, SECOND = "bc:24:11:00:00:01", "bc:24:11:00:00:02"
-CARD = {"net0": f"virtio={MAC.upper()},bridge=vmbr0"}
 BOTH = {**CARD, "net1": f"virtio={SECOND.upper()},bridge=vmbr1"}
-LOST = "500 QEMU guest agent is not running"
-
-
-def guest(config: dict[str, str] | None, seen: Any = None, kind: str = "qemu") -> GuestSeen:
-    """A running guest; ``seen`` are its addresses by MAC, ``None`` where nobody says."""
-    config_fact: Any = (
-        Observed[Any](source="api", value=config)
-        if config is not None
-        else Observed[Any](source="api", error="pve2 is offline")
-    )
-    inside = Observed[Any](source="api", value=seen) if seen is not None else None
-    facts = unknown_record(GuestFacts, "api", LOST).model_copy(
-        update={
-            "config": config_fact,
-            "status": Observed[str](source="api", value="running"),
-            **({"interfaces": inside} if inside else {}),
-        }
-    )
-    return GuestSeen.model_validate(
-        {"vmid": 100, "kind": kind, "name": "web", "node": "pve1", "facts": facts}
-    )
 
 
 def held(ip: str, mac: str | None = MAC, kind: ReservationKind = "reservedip") -> Reservation:

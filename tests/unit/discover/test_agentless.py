@@ -14,9 +14,9 @@ from blackstart.drivers.names import DnsLookup
 from blackstart.loader.inventory import parse
 from blackstart.model.observed import Observed
 from blackstart.model.survey import NodeSeen, Survey
-from tests.unit.discover.test_addresses import CARD, LOST, MAC, guest
-from tests.unit.discover.test_domains import found, text, virsh
-from tests.unit.drivers.test_libvirt import NO_AGENT
+from tests.support.sites.discovered_domains import found, text, virsh
+from tests.support.sites.discovered_guests import CARD, LOST, MAC, guest
+from tests.support.vendors.fake_virsh import NO_AGENT
 
 NODE, ADDRESS = "192.0.2.10", "192.0.2.22"
 NOT_CONFIGURED = "500 No QEMU guest agent configured"

@@ -3,54 +3,23 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.survey import parse_survey
-from blackstart.discover.document import MaasFound, render_hosts_inventory, render_maas_inventory
+from blackstart.discover.document import MaasFound, render_maas_inventory
 from blackstart.discover.domains import _unused_guest_name
-from blackstart.discover.hosts import HostFound, Hosts
+from blackstart.discover.hosts import Hosts
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
-from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.host_survey import Domains, DomainSeen
-from blackstart.model.inventory import SshAccess
 from blackstart.model.maas_facts import Interface, Link, MaasNode
 from blackstart.model.observed import Observed
-from tests.unit.discover.test_hosts import plain
-from tests.unit.drivers.test_libvirt import ANSWERS, MAC, NO_AGENT, UUID, Host
+from tests.support.sites.discovered_domains import GUEST, KVM, found, text, virsh
+from tests.support.vendors.fake_virsh import ANSWERS, MAC, NO_AGENT, UUID, Host
 
 VIRSH = shutil.which("virsh")
-KVM, GUEST = "192.0.2.11", "192.0.2.61"
-LEASED = f"""\
- Name       MAC address          Protocol     Address
--------------------------------------------------------------------------------
- vnet0      {MAC}    ipv4         192.168.122.62/24
-
-"""
-
-
-def found(name: str, address: str, **more: str) -> HostFound:
-    """A host that was read by ssh."""
-    said = {
-        key: SectionOutput(tuple(text.split("\n"))) for key, text in plain(name, address).items()
-    }
-    said |= {key: SectionOutput(tuple(text.split("\n"))) for key, text in more.items()}
-    return HostFound(name, address, SshAccess(user="root"), parse_survey(name, said))
-
-
-def text(domains: Domains, *others: HostFound) -> str:
-    """The inventory of a host with these guests."""
-    carrier = replace(found("kvm1", KVM, kinds="libvirt"), domains=domains)
-    return render_hosts_inventory(Hosts((carrier, *others)), "today")
-
-
-def virsh(root: Path, answers: Mapping[str, str] = {}) -> Host:
-    """A host whose virsh knows one domain, ``web``."""
-    return Host(root, {**ANSWERS, "domifaddr": LEASED, **answers})
 
 
 def test_discover_gets_the_address_of_a_libvirt_guest_from_its_agent(tmp_path: Path) -> None:

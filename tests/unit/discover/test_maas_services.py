@@ -14,9 +14,9 @@ from blackstart.drivers.libvirt.domains import survey_domains
 from blackstart.loader.inventory import parse
 from blackstart.model.host_survey import Daemons
 from tests.support.invariants.drill_evidence import seen
+from tests.support.sites.discovered_domains import GUEST, KVM, found, virsh
 from tests.support.sites.maas_site import BOX, CARD, WELL
-from tests.unit.discover.test_domains import GUEST, KVM, found, virsh
-from tests.unit.drivers.test_libvirt import MAC
+from tests.support.vendors.fake_virsh import MAC
 
 
 def discovered(

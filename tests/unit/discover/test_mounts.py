@@ -9,9 +9,8 @@ from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import SshAccess
+from tests.support.sites.discovered_hosts import plain
 from tests.unit.collect.local import LocalRunner, tool
-
-from .test_hosts import plain
 
 MOUNTED = """\
 /dev/sda1 / ext4 rw 0 0

@@ -13,7 +13,7 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory, SshAccess
 from tests.support.checks import look_power
-from tests.unit.discover.test_hosts import plain
+from tests.support.sites.discovered_hosts import plain
 
 
 def host(name: str, number: int, monitor: str = "") -> HostFound:

@@ -11,7 +11,7 @@ from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.sections import run, shell_section
 from blackstart.model.incus_guests import NOT_RUNNING
 from blackstart.model.observed import Observed
-from tests.unit.discover.test_domains import KVM, found, virsh
+from tests.support.sites.discovered_domains import KVM, found, virsh
 
 SLOW = Observed(source="ssh", error="no answer within 50 s")
 

@@ -22,15 +22,9 @@ from tests.support.docs.authoring import (
     sections,
     write_page,
 )
+from tests.support.docs.pages import PAGES
 from tests.support.docs.reference import commands_page, inventory_page, worlds_page
 from tests.support.paths import ROOT
-
-PAGES = [
-    *sorted(ROOT.glob("*.md")),
-    ROOT / "benchmarks/README.md",
-    ROOT / "reports/README.md",
-    *sorted(ROOT.glob("docs/**/*.md")),
-]
 
 
 def first_column(page: str) -> set[str]:

@@ -19,8 +19,8 @@ from blackstart.errors import InventoryError
 from blackstart.loader.document import read_yaml
 from blackstart.loader.inventory import parse
 from blackstart.replay.model import Incident
+from tests.support.docs.pages import PAGES
 from tests.support.paths import ROOT
-from tests.unit.docs.test_docs import PAGES
 
 FENCE = re.compile(r"(?ms)^ *```(\w*)\n(.*?)^ *```")
 SHELL_OPERATORS = {"&&", "||", "|", ";", ">", ">>", "<"}

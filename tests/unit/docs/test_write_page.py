@@ -16,9 +16,9 @@ from blackstart.model import fault_table
 from blackstart.simulation.world import World
 from tests.support.checks.host_boots import fstab
 from tests.support.docs.authoring import PAGE
+from tests.support.drills.bench import Bench
+from tests.support.drills.plugin_runner import run
 from tests.support.sites.inventories import small_site
-from tests.unit.drill.test_drill import Bench
-from tests.unit.plugin.test_plugin import run
 
 BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
 

@@ -20,8 +20,8 @@ from blackstart.model.reach import Reach, State
 from tests.support.servers import sshd as server
 from tests.support.servers.sshd import free_port
 from tests.support.sites.doctor_site import MAC, contacts, declared, only
+from tests.support.vendors.fake_virsh import Host
 from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.drivers.test_libvirt import Host
 
 ME = pwd.getpwuid(os.getuid()).pw_name
 

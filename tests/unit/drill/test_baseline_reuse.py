@@ -18,11 +18,11 @@ from blackstart.loader.inventory import parse
 from blackstart.model.observed import Observed
 from blackstart.simulation.world import Lies, World
 from tests.support.drills.harness import Harness
+from tests.support.drills.state_reader import Host
 from tests.support.invariants.drill_evidence import good
 from tests.support.sites.inventories import small_site
-from tests.unit.drill.test_host_states import Host
+from tests.support.states.comparison_context import SITE
 from tests.unit.hoststate.states import page, state
-from tests.unit.hoststate.test_compare import SITE
 
 LOG = SimpleNamespace(save=lambda *_: None, note=print)
 

@@ -8,72 +8,18 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import Drill, DrillFailed, DrillUnproven
+from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.errors import Refusal
 from blackstart.faults.base import FaultPlan, Proof
 from blackstart.faults.reboot import Reboot, power_cut, reboot
 from blackstart.invariants import (
-    addresses_stable,
     containers_run,
-    guests_boot,
-    names_resolve,
-    services_answer,
 )
 from blackstart.safety.guard import GUARDS
-from blackstart.safety.journal import Reading, read
-from blackstart.safety.open_faults import open_faults
 from blackstart.safety.terms import Terms
 from blackstart.simulation.world import Lies, World
-from tests.support.drills.harness import Watcher
+from tests.support.drills.bench import Bench
 from tests.support.sites.inventories import small_site
-from tests.support.sites.simulated import site_of
-
-
-@dataclass
-class Bench:
-    """A drill on a simulated site, and what it left."""
-
-    root: Path
-    world: World
-    plan_only: bool = False
-    armed: str | None = "lab"
-    blind: frozenset[str] = frozenset()
-    watcher: Watcher = field(default_factory=Watcher)
-
-    def drill(self) -> Drill:
-        terms = Terms(
-            scenario="test",
-            budget_s=300.0,
-            armed=self.armed,
-            directory=self.root / "drills" / "one",
-            drills=self.root / "drills",
-            leases=self.root / "leases",
-            plan_only=self.plan_only,
-        )
-        return Drill(site_of(self.world, blind=self.blind), terms, self.watcher)
-
-    def run(self, fault: Reboot) -> None:
-        drill = self.drill()
-        with drill.fault(fault):
-            drill.recovers(
-                guests_boot(fault.target),
-                names_resolve(),
-                containers_run(),
-                addresses_stable(),
-                services_answer(),
-            )
-
-    @property
-    def journal(self) -> Reading:
-        return read(self.root / "drills" / "one" / "journal.jsonl")
-
-    @property
-    def verdict(self) -> str:
-        return str(self.journal.of("drill.end")[-1].data["verdict"])
-
-    @property
-    def open(self) -> int:
-        return len(open_faults(self.root / "drills", "lab"))
 
 
 @pytest.mark.parametrize("fault", [reboot("a1"), power_cut("a1"), power_cut("a2")])

@@ -11,10 +11,10 @@ from blackstart.hoststate.model import Container, HostState
 from blackstart.hoststate.waiting import TimedState
 from blackstart.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
-from tests.unit.drill.test_host_states import Host
+from tests.support.drills.state_reader import Host
+from tests.support.states.comparison_context import SITE, TODAY
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import unit, units
-from tests.unit.hoststate.test_compare import SITE, TODAY
 
 BEGAN_AT, FAILED_AT, ENDED_AT = 10, 40.5, 130
 CONTAINERS_DELAY_S = 7

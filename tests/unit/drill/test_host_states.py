@@ -1,49 +1,19 @@
 """A drill reads a host again until it is back, or until its budget has passed."""
 
-from itertools import chain, repeat
 from types import SimpleNamespace
 
 import pytest
 
 from blackstart.drill.host_states import HostStates
 from blackstart.drill.judging import InvariantEvaluator
-from blackstart.errors import DriverError
-from blackstart.hoststate.model import Unit, Units
 from blackstart.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
 from blackstart.model.verdict import Verdict
+from tests.support.drills.state_reader import Host
+from tests.support.states.comparison_context import SITE, TODAY
+from tests.support.states.file_system_errors import CLEAN, errors
+from tests.support.states.file_system_errors import read as read_mounts
 from tests.unit.hoststate.states import page, state
-from tests.unit.hoststate.storage.test_failures import CLEAN, errors
-from tests.unit.hoststate.storage.test_failures import read as read_mounts
-from tests.unit.hoststate.test_compare import SITE, TODAY
-
-
-class Host:
-    """Answers with the given statuses after the fault, repeating the last. Also keeps the time."""
-
-    host = "box"
-
-    def __init__(self, statuses):
-        self.statuses, self.now, self.runner = chain(statuses, repeat(statuses[-1])), 0.0, self
-
-    def read(self, baseline=None, **_):
-        unit = Unit(active="active", sub="running", file="enabled", age_s=int(self.now))
-        units = Units(state="running", units={"nginx.service": unit})
-        return state(units=units, **page(next(self.statuses) if baseline else 200))
-
-    def read_baseline(self, first):
-        return first
-
-    def run(self, *_, **__):
-        raise DriverError("no log")
-
-    def sleep(self, seconds):
-        self.now += seconds
-
-    def monotonic(self):
-        return self.now
-
-    wall = monotonic
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
-from tests.unit.hoststate.test_assessment import BROKEN, WELL, entry
+from tests.support.states.assessment_cases import BROKEN, WELL, entry
 
 
 class Drill:

@@ -15,32 +15,17 @@ import pytest
 from blackstart.drill import recover
 from blackstart.errors import JournalError, Refusal, TimedOut
 from blackstart.faults.base import PLAN
-from blackstart.model.deadman import DeadMan
 from blackstart.safety.journal import Journal
 from blackstart.safety.lease import hold_site_lock
 from blackstart.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.open_faults import broken
 
 
 @pytest.fixture
 def harness(tmp_path: Path) -> Harness:
     return Harness(tmp_path, World(shared_site()))
-
-
-def broken(harness: Harness, family: str, name: str, *, site: str = "lab") -> None:
-    """A fault, and the journal of a harness that died with it active."""
-    fault = fault_of(family)
-    plan = fault.plan(harness.site)
-    if plan.undo:
-        plan = replace(plan, deadman=DeadMan(name, plan.undo_host or plan.target, 12))
-        assert plan.deadman is not None
-        harness.site.deadmen.arm(plan.deadman, plan.undo)
-    journal = Journal(harness.drills / name, harness.world.clock)
-    journal.write("drill.begin", site=site)
-    journal.write("fault.planned", plan=PLAN.dump_python(plan, mode="json"))
-    fault.inject(harness.site, plan)
-    journal.close()
 
 
 def test_recover_command_does_nothing_when_all_faults_are_already_reverted(

@@ -19,8 +19,8 @@ from blackstart.simulation.world import Lies, World
 from blackstart.ui.output import BackgroundPrinter
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness, Watcher
+from tests.support.drills.open_faults import broken
 from tests.support.paths import ROOT
-from tests.unit.drill.test_recover import broken
 
 NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
 

@@ -14,9 +14,9 @@ from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
 from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import World
+from tests.support.drills.harness import Watcher
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import circumstances_of, site_of
-from tests.unit.drill.test_drill import Watcher
 
 
 def drill(root: Path, world: World, *, plan_only: bool = False, **notes: object) -> Drill:

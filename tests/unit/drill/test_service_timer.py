@@ -7,9 +7,9 @@ import pytest
 from blackstart.drill.host_states import HostStates
 from blackstart.drill.steady_state import RecoveryWait
 from blackstart.loader.inventory import parse
-from tests.unit.drill.test_host_states import Host
-from tests.unit.hoststate.test_compare import SITE
-from tests.unit.hoststate.test_outages import BEFORE, host
+from tests.support.drills.state_reader import Host
+from tests.support.states.comparison_context import SITE
+from tests.support.states.outage_states import BEFORE, host
 
 PINGS_AT, ANSWERS_AT, HOLD_S = 15, 22, 30
 

@@ -16,8 +16,8 @@ from blackstart.probes.base import ProbeResult
 from blackstart.probes.runner import ProbeRunner
 from blackstart.simulation.world import World
 from tests.support.drills.fault_families import shared_site
+from tests.support.drills.scripted_probe import Scripted
 from tests.support.sites.simulated import site_of
-from tests.unit.probes.test_runner import Scripted
 
 
 def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> None:

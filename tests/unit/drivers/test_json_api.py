@@ -8,23 +8,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.https import Bounds, JsonApi, Trust
+from blackstart.drivers.https import JsonApi
 from blackstart.errors import Unreachable, Untrusted
+from tests.support.servers.json_client import BOUNDS, asking
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server
-
-BOUNDS = Bounds(5, 5, 10)
-
-
-def asking(node: Server, ca: Path) -> JsonApi:
-    """A client that numbers its requests in their login."""
-    numbers = iter(range(100))
-    return JsonApi(
-        f"https://127.0.0.1:{node.port}/",
-        name="one",
-        declared="`{}:` of it",
-        headers=lambda: {"Authorization": f"No. {next(numbers)}"},
-        trust=Trust(ca),
-    )
 
 
 @pytest.fixture

@@ -1,6 +1,5 @@
 """The lookup of kubectl runs in a real shell, on a directory that stands for the host's root."""
 
-import re
 import subprocess
 from pathlib import Path
 
@@ -8,20 +7,9 @@ import pytest
 
 from blackstart.drivers.kubectl import KUBECONFIGS, find_kubectl
 from blackstart.hoststate.kubernetes.probe.api import DISTRIBUTIONS
+from tests.support.vendors.fake_kubectl import below, install
 
 K3S, RKE2, KUBEADM, K0S, MICROK8S = KUBECONFIGS
-
-
-def below(root: Path, script: str) -> str:
-    """Return a script with its absolute paths moved below ``root``."""
-    return re.sub(r"(?<=[ :])/(?=etc/|var/|usr/local/|snap/)", f"{root}/", script)
-
-
-def install(root: Path, path: str, script: str = 'echo "${0##*/} $KUBECONFIG $*"') -> None:
-    file = root / path.lstrip("/")
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(f"#!/bin/sh\n{script}\n")
-    file.chmod(0o755)
 
 
 def get_nodes(root: Path) -> str:

@@ -17,22 +17,9 @@ from blackstart.drivers.libvirt.hooks import (
 from blackstart.drivers.sections import run
 from blackstart.errors import Rejected
 from blackstart.model.libvirt_guests import QEMU
+from tests.support.vendors.libvirt_hook_cases import CASES
 
 from ..collect.local import LocalRunner
-
-RAN = "echo $1 $2 >>/run/hook-ran\n"
-CASES = [
-    (f"#!/bin/sh\n{RAN}", "755", "runs", "runs"),
-    (f"#!/usr/bin/env sh\n{RAN}", "755", "runs", "runs"),
-    (f"#!/bin/sh\n{RAN}", "644", "skipped", "starts"),
-    (f"#!/bin/no-shell\n{RAN}", "755", "broken", ""),
-    (f"#!/usr/bin/env no-shell\n{RAN}", "755", "broken", ""),
-    (f"#!/bin/sh\r\n{RAN}", "755", "broken", ""),
-    (RAN, "755", "broken", ""),
-    (None, "", "missing", "starts"),
-]
-"""Text and mode of a script, what we say of it, and what libvirt does: run it, start a guest
-without it, or start none."""
 
 
 class Files(LocalRunner):

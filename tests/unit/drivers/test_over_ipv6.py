@@ -21,10 +21,9 @@ from blackstart.loader.inventory import parse
 from blackstart.probes.http import HttpProbe, create_tls_context
 from tests.support.servers.tls_server import Authority, Reply, Server, _Handler, serving
 from tests.support.vendors.pve_responses import data
+from tests.support.vendors.pve_token import TOKEN
+from tests.support.vendors.redfish_responses import SYSTEM, system
 from tests.unit.drivers import k3s_responses as k3s
-
-from .test_proxmox_api import TOKEN
-from .test_redfish import SYSTEM, system
 
 LOOPBACK = "::1"
 

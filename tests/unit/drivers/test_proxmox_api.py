@@ -10,14 +10,13 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.proxmox import api as proxmox_api
-from blackstart.drivers.proxmox.api import ProxmoxApi, Token, parse_token
+from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
 from tests.support.vendors.pve_responses import data, needs_captures, replay
+from tests.support.vendors.pve_token import SECRET, TOKEN
 
-SECRET = "5e3a9f10-0000-4000-8000-7c0ffee00001"
-TOKEN = Token("drill@pve", "t1", SECRET)
 BASE = "/api2/json"
 
 

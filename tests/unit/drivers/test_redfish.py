@@ -16,33 +16,11 @@ from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.errors import DriverError, NotOffered, Rejected, Unreachable, UsageError
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
+from tests.support.vendors.fake_power import Way
+from tests.support.vendors.redfish_responses import ACTION, INFO, ROOT, SYSTEM, system
 
-from .test_power import Way
-
-ROOT = "/redfish/v1"
-SYSTEM = f"{ROOT}/Systems/pve1"
-INFO = f"{SYSTEM}/ResetActionInfo"
-ACTION = f"{SYSTEM}/Actions/ComputerSystem.Reset"
 TIMED = f"{SYSTEM}/somewhere/of/its/own"
 PASSWORD = "correct-horse"
-
-
-def system(*offered: str, **attributes: object) -> Reply:
-    """The system resource; without ``offered`` it lists no commands; a path is its ActionInfo."""
-    reset: dict[str, Any] = {"target": ACTION}
-    if offered == (INFO,):
-        reset["@Redfish.ActionInfo"] = INFO
-    elif offered:
-        reset["ResetType@Redfish.AllowableValues"] = list(offered)
-    body = {
-        "@odata.id": SYSTEM,
-        "Id": "pve1",
-        "Name": "pve1",
-        "PowerState": "On",
-        "Actions": {"#ComputerSystem.Reset": reset},
-        **attributes,
-    }
-    return Reply(body=json.dumps(body).encode())
 
 
 @pytest.fixture

@@ -13,10 +13,9 @@ from cryptography.hazmat.primitives import hashes
 
 from blackstart.drivers.tls import TlsLook
 from blackstart.probes.http import create_tls_context
+from tests.support.servers.json_client import BOUNDS, asking
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, serving
-
-from .test_json_api import BOUNDS, asking
 
 
 def test_a_good_certificate(tmp_path: Path) -> None:

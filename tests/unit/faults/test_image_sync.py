@@ -2,119 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 import pytest
 
-from blackstart.drivers.base import Site
-from blackstart.errors import DriverError, Rejected, Unreachable
+from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.faults.image_sync import MIB, QUIET_S, MaasImageImportFinished, sync_maas_images
+from blackstart.faults.image_sync import QUIET_S, MaasImageImportFinished, sync_maas_images
 from blackstart.faults.registry import reverter_of
-from blackstart.model.circumstances import Vitals
 from blackstart.model.deadman import DeadMan
-from blackstart.model.inventory import Inventory
 from blackstart.model.undo import StartGuest
-from blackstart.simulation.world import World
-from tests.support.sites.inventories import small_site
-from tests.support.sites.simulated import site_of
+from tests.support.drills.image_sync import Bench, bench
+from tests.support.hosts.memory_output import kernel, oom
 
-from .scripted import Rule, Scripted
-from .test_memory import kernel, oom
+from .scripted import Rule
 
 IMAGE = "ubuntu/noble amd64"
 AWAY = Unreachable("MAAS: Connection refused")
-
-
-@dataclass
-class Images:
-    """A MAAS that says what a test says."""
-
-    runs: bool = False
-    lacking: tuple[str, ...] = ()
-    error: DriverError | None = None
-    begun: int = 7
-    asked: list[str] = field(default_factory=list)
-
-    def _ask(self, what: str) -> None:
-        self.asked.append(what)
-        if self.error is not None:
-            raise self.error
-
-    def start_import(self) -> None:
-        self._ask("start")
-
-    def stop_import(self) -> None:
-        self._ask("stop")
-
-    def is_importing(self) -> bool:
-        self._ask("importing")
-        return self.runs
-
-    def last_import_id(self) -> int:
-        self._ask("last import")
-        return self.begun
-
-    def incomplete_images(self) -> tuple[str, ...]:
-        self._ask("incomplete")
-        return self.lacking
-
-
-@dataclass
-class Memory:
-    """A hypervisor's API: memory of the guest in MiB, the last for ever; ``None`` is off."""
-
-    mib: Iterator[int | DriverError | None]
-    last: int | DriverError | None = 300
-
-    def uptime_and_memory(self, guest: str) -> Vitals:
-        self.last = next(self.mib, self.last)
-        if isinstance(self.last, DriverError):
-            raise self.last
-        return Vitals(running=self.last is not None, uptime_s=9.0, memory=(self.last or 0) * MIB)
-
-
-def inventory(guest: str = "dns1") -> Inventory:
-    return small_site(
-        maas={"url": "https://10.0.0.101:5443/MAAS", "key": "env:KEY", "guest": guest}
-    )
-
-
-def rules(**changes: Rule) -> dict[str, Rule]:
-    known: dict[str, Rule] = {
-        "MainPID": "-1000\n",
-        "qm list": "qm 101\nqm 102\n",
-        "/dev/kmsg": kernel(newest=400),
-        "qm status": 0,
-    }
-    names = {"sshd": "MainPID", "guests": "qm list", "kmsg": "/dev/kmsg", "running": "qm status"}
-    return known | {names[name]: rule for name, rule in changes.items()}
-
-
-@dataclass
-class Bench:
-    """A site with a scripted hypervisor, MAAS and memory."""
-
-    site: Site
-    shell: Scripted
-    images: Images
-    memory: Memory
-
-    def plan(self) -> FaultPlan:
-        plan = sync_maas_images("dns1").plan(self.site)
-        return replace(plan, deadman=DeadMan("one", "a1", 90))
-
-
-def bench(*mib: int | DriverError | None, **changes: Rule) -> Bench:
-    shell, images, memory = Scripted(rules(**changes)), Images(), Memory(iter(mib))
-    site = replace(
-        site_of(World(inventory())),
-        runner=shell,
-        guests=memory,  # type: ignore[arg-type]
-        images=images,
-    )
-    return Bench(site, shell, images, memory)
 
 
 class TestPlan:

@@ -13,9 +13,8 @@ from blackstart.faults.pressed_sync import sync_maas_images_under_memory_pressur
 from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import DeadMan
 from blackstart.model.undo import EndOwnUnit, StartGuest
-
-from .test_image_sync import Bench, bench
-from .test_memory import MEMINFO
+from tests.support.drills.image_sync import Bench, bench
+from tests.support.hosts.memory_output import MEMINFO
 
 SHORT = MEMINFO.replace("2097152", str(500 * 1024))
 FAULT = sync_maas_images_under_memory_pressure("dns1", "90%")

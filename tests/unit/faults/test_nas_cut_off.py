@@ -16,9 +16,9 @@ from blackstart.faults.nas_cut_off import cut_off_from_nas
 from blackstart.faults.registry import changes_of
 from blackstart.loader.inventory import parse
 from blackstart.simulation.world import Lies, World
-from tests.simulation.test_nas_without_ssh import site as without_login
 from tests.support.drills.fault_families import CASES, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.sites.nas_without_ssh import site as without_login
 from tests.support.sites.simulated import site_of
 
 from .scripted import scripted

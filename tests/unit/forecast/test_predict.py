@@ -26,22 +26,13 @@ from tests.support.sites.outages import (
     thin,
     with_startup,
 )
-
-
-def returns(known, occasion):
-    return {item.subject: item for item in forecast(known, occasion).returns}
+from tests.support.sites.recovery_times import measuring, returns
 
 
 def holds(known, occasion, given=SITE, **how):
     """Whether every return of such a drill lies within the forecast."""
     scored = score(forecast(known, occasion), drill(occasion, given, **how).measured)
     return scored.hit_count == len(scored.returns) > 0
-
-
-def measuring(past, **seen):
-    changed = {name.replace("_", "/"): it for name, it in seen.items()}
-    measured = past.measured.model_copy(update={"seen": past.measured.seen | changed})
-    return past.model_copy(update={"measured": measured})
 
 
 # --- Sources.

@@ -10,8 +10,8 @@ from blackstart.forecast.model import Basis, Forecast, Occasion, Return
 from blackstart.model.finding import Finding, decide
 from blackstart.reports import verify
 from tests.support.reports.forecasts import between, expectation
-from tests.unit.cli.test_decision import INVENTORY, TODAY
-from tests.unit.cli.test_first_screen import SITES
+from tests.support.verify.sample_findings import INVENTORY, TODAY
+from tests.support.verify.sample_sites import SITES
 
 FIVE = ("node/pve1", "guest/maas", "dns/maas", "guest/web", "service/web")
 BUDGET = Return(subject="mount/vms", basis=Basis.BUDGET, source="never measured", budget_s=300)

@@ -7,7 +7,7 @@ from blackstart.forecast.predict import forecast
 from blackstart.forecast.services import with_observed_services
 from tests.support.reports.drill_directory import nginx_back
 from tests.support.sites.outages import REBOOT, drill, sources
-from tests.unit.forecast.test_predict import measuring, returns
+from tests.support.sites.recovery_times import measuring, returns
 
 
 def timed_drill():

@@ -1,12 +1,10 @@
 """The agent's parts against real sockets and files."""
 
 import ast
-import http.server
 import json
 import socket
 import subprocess
 import sys
-import threading
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -17,49 +15,18 @@ from blackstart.hoststate.agent.asking import send_in_turn
 from blackstart.hoststate.agent.databases import _read_mysql_files
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
-from blackstart.hoststate.agent.listeners import _zone_records, questions_for, read_web_server
+from blackstart.hoststate.agent.listeners import _zone_records
 from blackstart.hoststate.agent.mounts import resolve
-from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.agent.protocols import Direct, ask
 from blackstart.hoststate.agent.walk import MOST_ENTRIES, count_files
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Exchange, Question, ServiceReply
 from blackstart.hoststate.outside import Outside
 from blackstart.linux.mounts import parse_mountinfo
+from tests.support.servers.agent_targets import questions, server
 from tests.unit.hoststate.states import state
 
-
-@pytest.fixture
-def server():
-    """Serve ``pages``, and record the requested paths in ``seen``."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            served.seen.append(self.path)
-            status, text = served.pages[self.path]
-            self.send_response(status)
-            self.send_header("Location", text)
-            self.end_headers()
-            self.wfile.write(text.encode())
-
-        def log_message(self, *_):
-            pass
-
-    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as served:
-        served.pages, served.seen = {}, []
-        thread = threading.Thread(target=served.serve_forever, args=(0.01,))
-        thread.start()
-        yield served
-        served.shutdown()
-        thread.join()
-
-
-def questions(name, arguments, port):
-    process = Process(1, 0, name, "x.service", "")
-    process.__dict__["arguments"] = arguments
-    return questions_for(
-        process, port, image="", tcp_ports=1, routes=(), server=read_web_server(process)
-    )
+__all__ = ["server"]  # fixtures
 
 
 @pytest.mark.parametrize(

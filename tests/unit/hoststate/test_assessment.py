@@ -1,7 +1,6 @@
 """From two states to a host's verdict: unread parts, ``tolerate:`` entries and the table."""
 
 import re
-from datetime import date
 
 import pytest
 
@@ -14,19 +13,14 @@ from blackstart.hoststate.model import NO_SYSTEMD, UNAVAILABLE, HostState, Liste
 from blackstart.hoststate.tolerances import find_tolerance
 from blackstart.invariants.came_back import HostRecord, judge_host
 from blackstart.model.comparing import Comparing
-from blackstart.model.inventory import Tolerance
 from blackstart.model.observed import unknown_fact
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
+from tests.support.states.assessment_cases import BROKEN, PORTS, TODAY, WELL, YESTERDAY, entry
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import boot, engines, unit, units
 
-TODAY, YESTERDAY = date(2030, 1, 2), date(2030, 1, 1)
 FAILS, LACKS = unknown_fact("test", "exit 1"), unknown_fact("test", f"{UNAVAILABLE}no Python")
-
-
-def entry(path, until=TODAY):
-    return Tolerance(path=path, reason="known", until=until)
 
 
 def problem(part, subject="", **fields):
@@ -70,13 +64,6 @@ def test_allowlist_entry_matches_a_regression_by_its_own_key_its_unit_or_a_legac
 def test_valid_allowlist_entry_is_preferred_to_an_expired_one():
     entries = [entry("hosts/nas", YESTERDAY), entry("hosts/nas")]
     assert find_tolerance("nas", OF_UNIT, entries, TODAY) is entries[1]
-
-
-PORTS = Ports(listeners={f"{it}/tcp": Listener(program="a", unit="a.service") for it in (80, 81)})
-WELL = state(**units({"a.service": unit()}), ports=PORTS, sysctls={"vm/a": "1"})
-BROKEN = state(
-    **units({"a.service": unit("failed")}), ports=Ports(listeners={}), sysctls={"vm/a": "2"}
-)
 
 
 def assessed(before=WELL, after=BROKEN, *tolerate):

@@ -19,8 +19,11 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Exchange, Question, ServiceReply
 from blackstart.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, Outside
 from blackstart.hoststate.subjects.firewall import blocked_ports
+from tests.support.servers.agent_targets import (
+    questions,
+    server,  # noqa: F401
+)
 from tests.unit.hoststate.states import page, rules, state
-from tests.unit.hoststate.test_agent import questions, server  # noqa: F401
 
 LAN = "192.0.2.10"
 

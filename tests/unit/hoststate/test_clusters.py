@@ -1,56 +1,18 @@
 """A cluster's recovery, as the comparisons of its hosts report it."""
 
-from types import SimpleNamespace
-
 import pytest
 
 from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.cluster_states import survey_clusters, with_present_clusters
 from blackstart.hoststate.gaps import gaps_of
-from blackstart.hoststate.model import Interface, System, Unit, Units
 from blackstart.hoststate.recovery import Status
 from blackstart.model.cluster import Defect, Health, Member, View
 from blackstart.model.verdict import Verdict
 from blackstart.reports.questions import Measurements
 from blackstart.upgrades.comparison import comparison_findings
-from tests.unit.clusters.building import FLOATING, INVENTORY, cluster, keepalived, member
-
-from .states import state
+from tests.support.states.cluster_states import compare_site, host
+from tests.unit.clusters.building import FLOATING, cluster, keepalived, member
 
 DOWN = Health.UNHEALTHY
-
-
-def host(view, *, boot="first", units=(), failed=(), is_booting=False):
-    """Return a host's state; it has the floating address if its view says so."""
-    holds = any(each.holds for own in view.clusters for each in own.members if each.is_local)
-    running = {name: Unit(active="active", sub="running", file="enabled") for name in units}
-    running |= {name: Unit(active="failed", sub="failed", file="enabled") for name in failed}
-    return state(
-        system=System(kernel="6.1", boot_id=boot),
-        units=Units(
-            state="starting" if is_booting else "running",
-            units=running,
-            installed=("dhcp.service", "guests.service"),
-        ),
-        addresses={f"{FLOATING}/24": Interface(name="eth0")} if holds else {},
-        cluster_view=view,
-    )
-
-
-def compare_site(before, after):
-    """Return the assessment of each host, after reading the clusters as a real run does."""
-    views = {
-        name: own.cluster_view.value.model_copy(update={"boot_id": own.system.value.boot_id})
-        for name, own in after.items()
-    }
-    reader = SimpleNamespace(
-        inventory=INVENTORY, survey=lambda own, _: (own, []), read_members=lambda _: views
-    )
-    baselines = survey_clusters(reader, before).states
-    return {
-        name: assess(name, baselines[name], with_present_clusters(reader, own, baselines[name]))
-        for name, own in after.items()
-    }
 
 
 def losses(before, after):

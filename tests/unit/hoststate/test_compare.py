@@ -1,7 +1,5 @@
 """Each loss of answers, data and network behaviour, beside a harmless difference like it."""
 
-from datetime import date
-
 import pytest
 
 from blackstart.hoststate.agent.web import describe_page
@@ -17,6 +15,7 @@ from blackstart.invariants.came_back import HostRecord, judge_host
 from blackstart.loader.inventory import parse
 from blackstart.model.observed import unknown_fact
 from blackstart.model.verdict import Verdict
+from tests.support.states.comparison_context import SITE, TODAY
 from tests.unit.hoststate.states import (
     address,
     answer,
@@ -30,8 +29,6 @@ from tests.unit.hoststate.states import (
 )
 
 DOCKER_NAT = ("COMMIT", "*nat", "-A POSTROUTING ! -o docker0 -j MASQUERADE")
-TODAY = date(2026, 1, 1)
-SITE = "site: home\ndomain: home.arpa\nnodes: {box: {address: 192.0.2.10, role: host}}\n"
 
 
 def judge(before, after, site=SITE, **record):

@@ -24,9 +24,12 @@ from blackstart.upgrades.comparison import comparison_findings
 from blackstart.verification import reboots
 from blackstart.verification.memory import HostMemory, Snapshot
 from blackstart.verification.previous_boot import Boot, PreviousBoot
+from tests.support.copies.scripted_twin import (
+    ScriptedTwin,
+    run,  # noqa: F401
+)
 from tests.support.copies.twin_states import SITE, snapshot
 from tests.unit.clusters.building import LEADER, cluster, member
-from tests.unit.twin.test_trial import ScriptedTwin, run  # noqa: F401
 
 BOOTED, TODAY, BUDGET_S = datetime(2030, 1, 1, tzinfo=UTC), date(2030, 1, 1), 180
 LIMITS = {"hold": "60s", "settle": "60s"}

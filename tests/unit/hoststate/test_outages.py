@@ -8,28 +8,11 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.behaviour.model import Behaviour, Service
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.guests.model import Activity, Guest, Hypervisor
-from blackstart.hoststate.model import Container, EngineContainer, Unit, Units
+from blackstart.hoststate.model import EngineContainer, Units
 from blackstart.hoststate.outages import Reading, time_boot, time_fault
-from tests.unit.hoststate.states import page, state
+from tests.support.states.outage_states import BEFORE, FAULT_AT, READ_S, host
+from tests.unit.hoststate.states import state
 
-FAULT_AT, BOOTED_S, READ_S = 5000.0, 10, 2
-
-
-def host(now_s, started_s=12, status=200, *, boot="new", container=None, **unit):
-    """Return the state of a host with nginx at a time after the fault."""
-    fields = {"active": "active", "sub": "running", "file": "enabled", "age_s": now_s - started_s}
-    units = Units(
-        state="running",
-        started=boot,
-        age_s=now_s - (BOOTED_S if boot == "new" else -9000),
-        units={"nginx.service": Unit(**fields | unit)},
-    )
-    web = {"name": "web", "image": "web", "image_id": "1", "status": "running"}
-    containers = {"web": Container(**web | container)} if container else {}
-    return state(units=units, containers=containers, **page(status))
-
-
-BEFORE = host(0, -500, boot="old")
 WITH_CONTAINER = host(0, -500, boot="old", container={"age_s": 500, "health": "healthy"})
 STARTING = {"status": 502, "active": "activating", "sub": "start-pre"}
 

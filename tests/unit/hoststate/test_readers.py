@@ -15,22 +15,10 @@ from blackstart.drivers.libvirt import guest_exec
 from blackstart.errors import Rejected
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.readers import guest_readers
-from blackstart.model.inventory import Inventory
+from tests.support.sites.guests_without_ssh import site
 
 ENTER = 'while [ "$1" != -- ]; do shift; done; shift; exec "$@"'
 ELSEWHERE = "echo \"Configuration file 'lxc/101.conf' does not exist\" >&2; exit 2"
-
-
-def site(api="proxmox", compare=None, node=None, **guest) -> Inventory:
-    guest |= {"node": "a", "address": "192.0.2.9", "mac": "bc:24:11:00:00:01"}
-    if api == "proxmox":
-        guest = {"vmid": 101, "kind": "lxc"} | guest
-    nodes = {
-        name: {"address": f"192.0.2.{number}", "role": "hypervisor", "api": api, **(node or {})}
-        for number, name in enumerate("ab", 1)
-    }
-    document = {"site": "home", "domain": "home.test", "ssh": {}, "compare": compare or {}}
-    return Inventory.model_validate(document | {"nodes": nodes, "guests": {"web": guest}})
 
 
 @dataclass

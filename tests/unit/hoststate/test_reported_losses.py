@@ -22,10 +22,10 @@ from blackstart.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
 from blackstart.upgrades import comparison as upgrade_comparison
 from blackstart.verification.losses import loss_findings
 from blackstart.verification.memory import GoodState, Snapshot
+from tests.support.copies import backup_cases as backups
 from tests.support.copies import twin_states
+from tests.support.copies.twin_findings import results, trial
 from tests.support.verify.scripted_host import finding
-from tests.unit.rehearsal import test_backup_losses as backups
-from tests.unit.twin.test_findings import results, trial
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 BASELINE = twin_states.baseline()

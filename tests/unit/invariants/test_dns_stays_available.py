@@ -3,30 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
 from blackstart.invariants.base import DrillEvidence
 from blackstart.invariants.dns_stays_available import dns_stays_available
 from blackstart.model.verdict import Judgement, Verdict
-from tests.support.invariants.drill_evidence import BEGAN, document, good, series, site, with_series
-
-HELD = 60.0
-
-
-def evidence(**changes: Any) -> DrillEvidence:
-    """ns on far is stopped for a minute; two is another server, on box."""
-    dns = document()["dns"]
-    servers = {**dns["servers"], "two": {"address": "192.0.2.61", "guest": "box", "budget": "5s"}}
-    whole = good(
-        inventory=site(dns={**dns, "servers": servers}),
-        fault="service-stop",
-        target="far",
-        blast_radius=("far",),
-        fault_duration_s=HELD,
-    )
-    return with_series(replace(whole, **changes), series("dns/two"))
+from tests.support.invariants.dns_stays_available import HELD, evidence
+from tests.support.invariants.drill_evidence import BEGAN, series, site, with_series
 
 
 def judged(item: DrillEvidence) -> Judgement:

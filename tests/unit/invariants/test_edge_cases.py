@@ -25,6 +25,9 @@ from blackstart.model.facts import NEIGHBOURS, Mount
 from blackstart.model.samples import Sample
 from blackstart.model.verdict import Verdict
 from tests.support.common.matchers import Ending
+from tests.support.invariants import never_down as never
+from tests.support.invariants import reservations_kept as reserved
+from tests.support.invariants import virtual_addresses as virtual
 from tests.support.invariants.drill_evidence import (
     BEGAN,
     good,
@@ -35,11 +38,7 @@ from tests.support.invariants.drill_evidence import (
     site,
     with_series,
 )
-
-from . import test_never_down as never
-from . import test_reservations_kept as reserved
-from . import test_virtual_addresses as virtual
-from .test_every_invariant_can_fail import maas_drill
+from tests.support.invariants.maas_answers import maas_drill
 
 
 def first(invariant, evidence):

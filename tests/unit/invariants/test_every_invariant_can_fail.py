@@ -36,38 +36,34 @@ from blackstart.invariants.never_down import never_all_down
 from blackstart.model import differences
 from blackstart.model.differences import Reading
 from blackstart.model.facts import SiteFacts
-from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.observed import unknown_record
 from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.file_invariants import FilesRestored
 from blackstart.rehearsal.invariants import CopiesCameBack, CopiesCutOff, CopiesWell
 from tests.support.checks.missing_facts import blinded, lessened
+from tests.support.invariants import addresses_stable as addresses
+from tests.support.invariants import boot_order_as_predicted as order
+from tests.support.invariants import containers_run as containers
+from tests.support.invariants import dhcp_answers as dhcp
+from tests.support.invariants import dns_stays_available as others
+from tests.support.invariants import guests_boot as guests
+from tests.support.invariants import hosts_return as hosts
+from tests.support.invariants import mounts_answer as mounts
+from tests.support.invariants import names_resolve as names
+from tests.support.invariants import never_down as never
+from tests.support.invariants import no_oom_kills as killed
+from tests.support.invariants import nodes_ready as nodes
+from tests.support.invariants import nothing_else_changed as changed
+from tests.support.invariants import reservations_kept as reserved
+from tests.support.invariants import services_answer as services
+from tests.support.invariants import virtual_addresses as virtual
 from tests.support.invariants.drill_evidence import (
     BEGAN,
     good,
     put,
-    seen,
     series,
-    site,
     with_series,
 )
-
-from . import test_addresses_stable as addresses
-from . import test_boot_order_as_predicted as order
-from . import test_containers_run as containers
-from . import test_dhcp_answers as dhcp
-from . import test_dns_stays_available as others
-from . import test_guests_boot as guests
-from . import test_hosts_return as hosts
-from . import test_mounts_answer as mounts
-from . import test_names_resolve as names
-from . import test_never_down as never
-from . import test_no_oom_kills as killed
-from . import test_nodes_ready as nodes
-from . import test_nothing_else_changed as changed
-from . import test_reservations_kept as reserved
-from . import test_services_answer as services
-from . import test_virtual_addresses as virtual
+from tests.support.invariants.maas_answers import maas_drill
 
 FAIL, PASS, UNPROVEN = Verdict.FAIL, Verdict.PASS, Verdict.UNPROVEN
 
@@ -83,16 +79,6 @@ class Case:
 
 def case(invariant: Invariant, well: DrillEvidence, broken: Iterable[DrillEvidence]) -> Case:
     return Case(invariant, well, tuple(broken))
-
-
-def maas_drill(down):
-    evidence = good(
-        inventory=site(maas=reserved.MAAS),
-        recovery_wait_ended_at=BEGAN + 900,
-        probe_series=(series("maas/api", down, period=5, ended=BEGAN + 900),),
-    )
-    maas = unknown_record(MaasFacts, "api", "not read").model_copy(update={"racks": seen(())})
-    return replace(evidence, after=evidence.after.model_copy(update={"maas": maas}))
 
 
 RESERVING = reserved.server((reserved.CONFIGURED,))

@@ -22,6 +22,7 @@ from tests.support.invariants.drill_evidence import (
     series,
     with_series,
 )
+from tests.support.invariants.guests_boot import BROKEN
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 
@@ -63,37 +64,6 @@ def test_guest_that_moved_passes_even_without_an_outage() -> None:
     assert not unexpected_differences(
         compare(moved.before, moved.after, rebooted={"a1"}), (), date.min
     )
-
-
-BROKEN = {
-    "stopped": (
-        put(good(), "after", "guests.box.status", seen("stopped")),
-        "box is stopped",
-    ),
-    "onboot off": (
-        put(
-            put(good(), "after", "guests.box.status", seen("stopped")),
-            "after",
-            "guests.box.onboot",
-            seen(False),
-        ),
-        "box is stopped: onboot is off, so its node does not start it; set onboot 1",
-    ),
-    "not booted": (
-        put(good(), "after", "guests.box.booted", seen(False)),
-        "box is running but has not booted",
-    ),
-    "too late": (
-        with_series(good(), series("guest/box", (101.0, 171.0))),
-        "probe icmp guest/box was still failing 70s after the fault; its budget is 60s",
-    ),
-    "down at the end": (
-        with_series(
-            good(recovery_wait_ended_at=150.0), series("guest/box", (101.0, 999.0), ended=150.0)
-        ),
-        "probe icmp guest/box was still failing when the drill ended",
-    ),
-}
 
 
 @pytest.mark.parametrize("name", BROKEN)

@@ -6,30 +6,17 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.invariants.base import DrillEvidence
 from blackstart.invariants.never_down import (
     _longest_common_outage_s,
     _possible_outages,
     never_all_down,
 )
 from blackstart.model.samples import Sample, Series
-from blackstart.model.verdict import Judgement, Verdict
-from tests.support.invariants.drill_evidence import BEGAN, ENDED, good, series, site
-
-MEMBERS = ("guest/box", "guest/far")
-GROUPS = {"pair": {"any_of": MEMBERS, "grace": "5s"}}
+from blackstart.model.verdict import Verdict
+from tests.support.invariants.drill_evidence import BEGAN, ENDED, series
+from tests.support.invariants.never_down import MEMBERS, evidence, judged
 
 Down = tuple[float, float] | None
-
-
-def evidence(*members: Series) -> DrillEvidence:
-    return good(inventory=site(never_down=GROUPS), probe_series=members)
-
-
-def judged(item: DrillEvidence) -> Judgement:
-    (found,) = never_all_down().judge(item)
-    assert (found.name, found.target) == ("never-down", "pair")
-    return found
 
 
 @pytest.mark.parametrize(

@@ -10,28 +10,12 @@ from blackstart.invariants.no_oom_kills import no_oom_kills
 from blackstart.model.oom import killed_guest
 from blackstart.model.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import document, good, lost, put, seen, site
+from tests.support.invariants.no_oom_kills import BOX, KILL, one_boot, with_lines
 from tests.unit.collect.local import LocalRunner, tool
-
-KILL = (
-    "[  93.412] a1 kernel: oom-kill:constraint=CONSTRAINT_NONE,nodemask=(null),cpuset=/,"
-    "mems_allowed=0,global_oom,task_memcg={group},task=kvm,pid=1705,uid=0"
-)
-BOX = KILL.format(group="/qemu.slice/101.scope")
-
-
-def one_boot() -> DrillEvidence:
-    return put(good(), "after", "hosts.a1.boot_id", seen("first"))
 
 
 def judged(evidence: DrillEvidence) -> dict[str, Judgement]:
     return {item.target: item for item in no_oom_kills().judge(evidence)}
-
-
-def with_lines(*lines: str, before: tuple[str, ...] = ()) -> DrillEvidence:
-    evidence = put(one_boot(), "before", "hosts.a1.oom_lines", seen(before))
-    killed = sum("oom-kill:" in line for line in {*lines} - {*before})
-    evidence = put(evidence, "after", "hosts.a1.oom_kills", seen(killed))
-    return put(evidence, "after", "hosts.a1.oom_lines", seen(lines, "journalctl"))
 
 
 def test_oom_check_passes_for_nodes_without_oom_kills() -> None:

@@ -2,40 +2,21 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import date
-from typing import Any
 
 import pytest
 
 from blackstart.invariants import addresses_stable, nothing_else_changed, reservations_kept
-from blackstart.invariants.base import DrillEvidence
 from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
 from blackstart.model.differences import compare
-from blackstart.model.observed import unknown_record
-from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, seen, site
-
-MAAS = {"url": "https://192.0.2.12/MAAS", "key": "env:KEY", "host": "a2"}
-CONFIGURED = HostEntry(name="box-eth0", mac=MACS["box"], addresses=(ADDRESSES["box"],), line=7)
-DYNAMIC = CONFIGURED.model_copy(update={"name": "nh1234", "dynamic": True})
-UNREADABLE = unknown_record(DhcpFacts, "ssh a2", "timeout")
-
-
-def server(declared: tuple[HostEntry, ...] = (), recorded: tuple[HostEntry, ...] = ()) -> DhcpFacts:
-    known = {
-        "configured_host_entries": seen(declared, "dhcpd.conf"),
-        "lease_file_host_entries": seen(recorded),
-    }
-    return UNREADABLE.model_copy(update=known)
-
-
-def drill(before: DhcpFacts, after: DhcpFacts, **inventory: Any) -> DrillEvidence:
-    evidence = good(inventory=site(maas=MAAS, **inventory))
-    return replace(
-        evidence,
-        before=evidence.before.model_copy(update={"dhcp": {"a2": before}}),
-        after=evidence.after.model_copy(update={"dhcp": {"a2": after}}),
-    )
+from tests.support.invariants.drill_evidence import MACS
+from tests.support.invariants.reservations_kept import (
+    CONFIGURED,
+    DYNAMIC,
+    UNREADABLE,
+    drill,
+    server,
+)
 
 
 def test_dhcp_reservation_check_passes_when_only_a_duplicate_omapi_entry_disappears() -> None:

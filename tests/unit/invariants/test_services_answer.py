@@ -8,9 +8,9 @@ from blackstart.invariants import services_answer
 from blackstart.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import good, series, site, with_series
+from tests.support.invariants.services_answer import BROKEN, SHOP
 
 FAIL, UNPROVEN = Verdict.FAIL, Verdict.UNPROVEN
-SHOP = "service/shop"
 
 
 def shop(evidence: DrillEvidence) -> Judgement:
@@ -24,22 +24,6 @@ def test_service_check_passes_when_the_service_recovers_within_the_recovery_time
     judged = shop(good())
     assert (judged.name, judged.target, judged.verdict) == ("services-answer", "shop", Verdict.PASS)
     assert judged.reason == "recovered after 34s to 35s, budget 60s"
-
-
-BROKEN = {
-    "never back": (
-        with_series(good(), series(SHOP, (101.0, 999.0))),
-        "probe icmp service/shop was still failing 1m40s after the fault; its budget is 60s",
-    ),
-    "too late": (
-        with_series(good(), series(SHOP, (101.0, 171.0))),
-        "probe icmp service/shop was still failing 70s after the fault; its budget is 60s",
-    ),
-    "down at the end": (
-        with_series(good(recovery_wait_ended_at=150.0), series(SHOP, (101.0, 999.0), ended=150.0)),
-        "probe icmp service/shop was still failing when the drill ended",
-    ),
-}
 
 
 @pytest.mark.parametrize("name", BROKEN)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import date
-from typing import Any
 
 import pytest
 
@@ -14,38 +13,27 @@ from blackstart.invariants import (
     virtual_addresses_held,
 )
 from blackstart.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.verdict import Verdict
 from blackstart.model.virtual_addresses import without_virtual
 from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, lost, put, seen, site
+from tests.support.invariants.virtual_addresses import (
+    BROKEN,
+    FAIL,
+    PASS,
+    UNPROVEN,
+    VIP,
+    held,
+    moved,
+    shown,
+)
 
-FAIL, PASS, UNPROVEN = Verdict.FAIL, Verdict.PASS, Verdict.UNPROVEN
-VIP = "192.0.2.200"
-NAMES = {"names": {"address": VIP, "held_by": ["box", "far"]}}
 GROUP = "00:00:5E:00:01:33"
 TODAY = date(2026, 6, 15)
-
-
-def shown(name: str, *more: str) -> Any:
-    return seen({MACS[name]: (ADDRESSES[name], *more)}, f"agent of {name}")
-
-
-def moved(virtual: Any = NAMES, *, after: tuple[str, ...] = ("far",)) -> DrillEvidence:
-    """The box had the address before the fault; those of ``after`` have it now."""
-    evidence = put(good(), "before", "guests.box.interfaces", shown("box", VIP))
-    for name in after:
-        evidence = put(evidence, "after", f"guests.{name}.interfaces", shown(name, f"{VIP}/32"))
-    return replace(evidence, inventory=site(virtual_addresses=virtual))
 
 
 def verdicts(evidence: DrillEvidence) -> dict[str, Verdict]:
     judged = (*addresses_stable().judge(evidence), *nothing_else_changed(TODAY).judge(evidence))
     return {item.target: item.verdict for item in judged}
-
-
-def held(evidence: DrillEvidence) -> Judgement:
-    (judged,) = virtual_addresses_held().judge(evidence)
-    assert judged.target == "names"
-    return judged
 
 
 ALL_WELL = {"box": PASS, "far": PASS, "home": PASS}
@@ -105,12 +93,6 @@ def test_ipv6_vrrp_interfaces_are_excluded_from_the_before_and_after_comparison(
     inventory = site(virtual_addresses={"names": {"address": "2001:db8::53"}})
     cards = without_virtual(inventory, evidence.after).hosts["a2"].addresses.value
     assert cards == ({card: ()} if compared else {})
-
-
-BROKEN = {
-    "nobody has it": (moved(after=()), f"{VIP} is held by no host"),
-    "two have it": (moved(after=("box", "far")), f"{VIP} is held by box and far"),
-}
 
 
 @pytest.mark.parametrize("name", BROKEN)

@@ -23,7 +23,7 @@ from blackstart.upgrades.store import load_state, save_state
 from blackstart.verification.memory import read_memory, update_memory
 from tests.support.copies import twin_states
 from tests.support.paths import ROOT
-from tests.unit.verification.test_evidence import accept, failure, recorded, run
+from tests.support.verify.stored_findings import accept, failure, recorded, run
 
 REAL_SITE = ROOT.parent / "shared/released/776cf72b"
 REAL_CLUSTER = ROOT.parent / "shared/released/524ef6c2"

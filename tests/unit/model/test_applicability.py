@@ -13,7 +13,7 @@ from blackstart.model.inventory import Inventory, NotApplicable
 from blackstart.model.verdict import Verdict
 from blackstart.reports.verify import Report, lines
 from tests.support.invariants.drill_evidence import document, site
-from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, TODAY, finding
+from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, TODAY, finding
 
 CHECK = "clock_is_in_sync"
 

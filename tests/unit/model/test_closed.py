@@ -21,7 +21,7 @@ from blackstart.model.closed import LOGIN, WITHOUT_SSH
 from blackstart.model.finding import FINDINGS, Finding, decide
 from blackstart.model.verdict import Verdict
 from blackstart.reports.verify import Report, document, explain_finding, lines, sort_findings
-from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
+from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
 
 
 def refused(host: str, runner: SshRunner) -> Unreachable:

@@ -19,8 +19,7 @@ from blackstart.model.differences import (
 from blackstart.model.facts import Mount
 from blackstart.model.inventory import Tolerance
 from tests.support.invariants.drill_evidence import good, lost, put, seen, site
-
-TODAY = date(2026, 6, 15)
+from tests.support.sites.snapshot_date import TODAY
 
 
 def found(path: str, was: Any, now: Any) -> list[Difference]:

@@ -12,7 +12,7 @@ from blackstart.model.inventory import Tolerance
 from blackstart.model.maas_facts import MaasFacts, MaasVersion
 from tests.support.invariants.drill_evidence import good, lost, seen, site
 from tests.support.sites.maas_site import BOX, IMAGE, LAN, RECORD, WELL, rack
-from tests.unit.model.test_differences import TODAY
+from tests.support.sites.snapshot_date import TODAY
 
 CHANGES: list[tuple[str, Any, str, str]] = [
     (

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import os
 import pwd
 import signal
-import subprocess
-import sys
 import threading
-import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from collections.abc import Iterator
+from contextlib import ExitStack
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 from distributed import Client, get_worker
@@ -26,52 +20,10 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
 from blackstart.plugin import census, engine
-from tests.support.paths import ROOT
 from tests.support.servers import sshd
+from tests.support.servers.dask_cluster import BOUND_S, Cluster, until
 
 HOSTS_OF_SITE = {"box": "127.0.0.1", "store": "127.0.0.2", "router": "127.0.0.3"}
-BOUND_S = 120.0
-
-
-def until(true: Callable[[], Any]) -> None:
-    deadline = time.monotonic() + BOUND_S
-    while not true():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-
-
-@contextmanager
-def running(directory: Path, *words: str) -> Iterator[subprocess.Popen[bytes]]:
-    """One process of Dask, ended by its id."""
-    command = [sys.executable, "-m", "dask", *words, "--host", "127.0.0.1", "--no-dashboard"]
-    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    with (directory / f"{words[0]}.log").open("a") as log:
-        process = subprocess.Popen(command, cwd=directory, env=environment, stdout=log, stderr=log)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait(timeout=BOUND_S)
-
-
-class Cluster:
-    """A scheduler, and workers for the site ``home``."""
-
-    def __init__(self, directory: Path, stack: ExitStack) -> None:
-        self._directory, self._stack = directory, stack
-        file = directory / "scheduler.json"
-        stack.enter_context(
-            running(directory, "scheduler", "--port", "0", "--scheduler-file", str(file))
-        )
-        until(lambda: file.exists() and file.read_text().endswith("}"))
-        self.address = json.loads(file.read_text())["address"]
-        self.engine = self.address.replace("tcp://", "dask://")
-
-    def worker(self) -> subprocess.Popen[bytes]:
-        """One more, as the message about a missing one says to start it."""
-        start = engine.START.format(scheduler=self.address, label="blackstart-home")
-        words = [*start.split()[1:], "--no-nanny", "--nthreads", "1"]
-        return self._stack.enter_context(running(self._directory, *words))
 
 
 def test_only_one_worker_asks_what_all_hosts_share() -> None:

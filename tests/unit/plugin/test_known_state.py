@@ -18,9 +18,9 @@ from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.simulation.world import World
 from tests.support.drills.harness import Harness
+from tests.support.drills.plugin_runner import run
 from tests.support.sites.inventories import small_site
 from tests.support.verify.scripted_host import finding
-from tests.unit.plugin.test_plugin import run
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.plugin.test_plugin import run
+from tests.support.drills.plugin_runner import run
 
 SCENARIO = """
 import pytest

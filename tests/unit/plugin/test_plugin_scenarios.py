@@ -8,9 +8,9 @@ from blackstart.drill import Drill
 from blackstart.drill.scenario_lint import lint_scenario
 from blackstart.model.inventory import Inventory
 from blackstart.rack import enter
+from tests.support.drills.plugin_runner import inventory_text, run
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
-from tests.unit.plugin.test_plugin import inventory_text, run
 
 HEAD = """
 import pytest

@@ -10,9 +10,8 @@ import pytest
 
 from blackstart.plugin.service_source import RealServices
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import inventory_text
 from tests.unit.services.stock_host import Runner, stock_host
-
-from .test_plugin import inventory_text
 
 SCENARIO = """
 import pytest

@@ -36,8 +36,8 @@ from tests.support.checks.host_boots import well
 from tests.support.common import inline_pytest
 from tests.support.sites import power_sites as sites
 from tests.support.sites.power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
-from tests.unit.cli.test_verify import FEW
-from tests.unit.cli.test_verify import Home as Checkout
+from tests.support.verify.command_line import FEW
+from tests.support.verify.command_line import Home as Checkout
 
 OURS = checks_in("test_power_histories")
 ODD = "<script>alert('x')</script> $x$ & \x1b[31m"

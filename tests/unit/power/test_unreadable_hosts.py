@@ -11,14 +11,12 @@ import pytest
 from rich.console import Console
 
 from blackstart.model.cause import Cause, needs_root_cause
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.power import page, report
-from blackstart.power.forecast import PowerForecast, calculate_power_forecast
+from blackstart.power.forecast import PowerForecast
 from blackstart.power.picture import render_svg_file
-from blackstart.power.setup import build_power_setup
 from tests.support.paths import ROOT
+from tests.support.sites.power_forecast import calculate, unreachable
 from tests.support.sites.power_sites import HEALTHY, VALUES
 
 UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
@@ -27,17 +25,6 @@ HOST_KEYS = {
     name: Cause(name, f"the host key of {name} is unknown", f"add {name} to known_hosts")
     for name in ("pve1", "pve2")
 }
-
-
-def unreachable(cause: Cause) -> HostBootFacts:
-    fact = Observed(source=f"ssh {cause.name}", error="no login", because=cause)
-    return HostBootFacts(**{name: dict(fact) for name in HostBootFacts.model_fields})
-
-
-def calculate(document: dict, hosts: dict[str, HostBootFacts]) -> PowerForecast:
-    return calculate_power_forecast(
-        "home", build_power_setup(Inventory.model_validate(document), hosts, {})
-    )
 
 
 def printed(forecast: PowerForecast) -> str:

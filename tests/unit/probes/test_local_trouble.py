@@ -11,7 +11,7 @@ from blackstart.probes.base import ProbeResult, failure_from_error
 from blackstart.probes.plan import probes_for
 from blackstart.probes.runner import ProbeRunner
 from tests.support.common.timing import until
-from tests.unit.probes.test_runner import Scripted
+from tests.support.drills.scripted_probe import Scripted
 
 
 async def test_probe_resumes_after_the_local_network_returns():

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
 from gc import unfreeze
 from itertools import count, pairwise
 
@@ -26,33 +24,10 @@ from blackstart.probes.base import NotAsked, OnAnswer, ProbeResult
 from blackstart.probes.runner import ProbeRunner
 from blackstart.probes.tcp import TcpProbe
 from tests.support.common.timing import VirtualTime, until, watch
+from tests.support.drills.scripted_probe import Scripted
 from tests.support.servers.loopback import LOOPBACK, TcpServer
 
 CLOCK = SystemClock()
-
-
-@dataclass
-class Scripted:
-    """A probe whose every question does what the test says."""
-
-    name: str
-    behave: Callable[[], Awaitable[ProbeResult]]
-    timeout_s: float = 1.0
-    kind: str = "tcp"
-    max_rate_hz: float | None = None
-    asked: int = 0
-    closed: bool = False
-
-    @property
-    def subject(self) -> str:
-        return f"guest/{self.name}"
-
-    async def probe_once(self) -> ProbeResult:
-        self.asked += 1
-        return await self.behave()
-
-    async def close(self) -> None:
-        self.closed = True
 
 
 class Quick(Scripted):

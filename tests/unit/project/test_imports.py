@@ -7,12 +7,12 @@ import re
 import sys
 import tomllib
 from collections.abc import Iterator
-from functools import cache
 from graphlib import TopologicalSorter
 from importlib.metadata import packages_distributions
 from itertools import chain
 from pathlib import Path
 
+from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
 
 PACKAGE = ROOT / "blackstart"
@@ -39,20 +39,6 @@ def part_of(module: str) -> str:
     if module == "blackstart.connect.locate":  # it imports the rack, so it has its own place
         return "locate"
     return module.split(".")[1] if module.count(".") else "__init__"
-
-
-@cache
-def statements(path: Path) -> tuple[ast.Import | ast.ImportFrom, ...]:
-    """The imports of a file, however deep in its blocks."""
-
-    def below(node: ast.AST) -> Iterator[ast.Import | ast.ImportFrom]:
-        if isinstance(node, ast.Import | ast.ImportFrom):
-            yield node
-        for block in ("body", "orelse", "finalbody", "handlers", "cases"):
-            for child in getattr(node, block, ()):
-                yield from below(child)
-
-    return tuple(below(ast.parse(path.read_text())))
 
 
 def imports(path: Path) -> set[str]:

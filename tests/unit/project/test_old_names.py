@@ -17,7 +17,7 @@ from blackstart.checking import HostBootView
 from blackstart.facts import HostBootFacts, Observed
 from blackstart.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.model.observed import unknown_record
-from tests.unit.plugin.test_plugin import run
+from tests.support.drills.plugin_runner import run
 
 PLANNED = FaultPlan("reboot", "a1", Reversibility.SELF_HEALING, (), (), unreachable_s=5.0)
 HEAD = "import pytest\nfrom blackstart import reboot, guests_boot\n"

@@ -18,8 +18,8 @@ from blackstart import __version__, api
 from blackstart._compat.modules import moved_modules
 from blackstart._compat.table import NAMES as RENAMED
 from blackstart.drill.source import MAKERS
+from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
-from tests.unit.project.test_imports import statements
 
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()
 PUBLIC = {

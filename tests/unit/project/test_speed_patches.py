@@ -6,8 +6,8 @@ import sys
 from tests import speed_patches
 from tests.suites import ROOT
 from tests.support.common.inline_pytest import UNUSED
+from tests.support.common.private_names import private_uses
 from tests.support.drills.command_line import run, start
-from tests.unit.plugin.test_pytest_private import private_uses
 
 CONFTEST = """
 from tests.speed_patches import BriefReports

@@ -14,8 +14,8 @@ from zipfile import ZipFile
 import pytest
 
 from tests.support.common import wheel
+from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
-from tests.unit.plugin.test_plugin import inventory_text
 
 SIMULATED = f"""
 import sys

@@ -6,7 +6,7 @@ import asyncio
 import ssl
 import threading
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -16,46 +16,15 @@ from aiohttp import web
 from sushy import auth, exceptions
 
 from blackstart.rack import pki
-from blackstart.rack.power import PowerState, RestorePolicy
+from blackstart.rack.power import PowerState
 from blackstart.rack.redfish import USER, make_bmc_app
 from blackstart.rack.topology import Topology
+from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.rack.small_topology import SMALL
 
 PASSWORD = "correct horse"
 SYSTEM = "/redfish/v1/Systems/one"
 RESET = f"{SYSTEM}/Actions/ComputerSystem.Reset"
-
-
-@dataclass
-class RecordedMachine:
-    """A machine that remembers which buttons were pressed."""
-
-    name: str = "one"
-    restore_policy: RestorePolicy = "AlwaysOn"
-    swallow_next: bool = False
-    state: PowerState = "On"
-    pressed: list[str] = field(default_factory=list)
-
-    async def on(self) -> None:
-        self.pressed.append("on")
-        self.state = "On"
-
-    async def off(self) -> None:
-        self.pressed.append("off")
-        self.state = "Off"
-
-    async def cycle(self) -> None:
-        self.pressed.append("cycle")
-
-    async def reset(self) -> None:
-        self.pressed.append("reset")
-
-    async def press_power_button(self) -> None:
-        self.pressed.append("press")
-
-    async def off_for(self, seconds: float) -> None:
-        self.pressed.append(f"off for {seconds:g}")
-        self.state = "Off"
 
 
 @dataclass

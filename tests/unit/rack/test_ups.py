@@ -13,12 +13,13 @@ from blackstart.model.power_history import (
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.model.practice_ups import Course, Order, Traits
+from blackstart.model.practice_ups import Course
 from blackstart.rack import ups
 from blackstart.rack.errors import MachineError
 from blackstart.rack.ups import Outage, Ups
 from blackstart.rack.ups_ports import Cable
-from tests.unit.rack.test_redfish import RecordedMachine
+from tests.support.rack.fake_machine import RecordedMachine
+from tests.support.rack.ups_commands import order
 
 LONG = (
     mains_failure_event(),
@@ -30,16 +31,6 @@ EARLY = (
     battery_low_event(after_s=5),
     mains_return_event(while_stopping="pve"),
 )
-
-
-def order(history, restore_after_s=3600, quiet_s=60, bound_s=3600, **traits):
-    return Order(
-        history=history,
-        traits=Traits(**traits),
-        quiet_s=quiet_s,
-        bound_s=bound_s,
-        restore_after_s=restore_after_s,
-    )
 
 
 @dataclass

@@ -23,8 +23,8 @@ from blackstart.replay.loading import Case
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import RACK
+from tests.support.rack.incidents import CASES
 from tests.unit.replay.scratch import HYPERVISORS, Rack
-from tests.unit.replay.test_loading import CASES
 
 ASKED = checks_in(
     *("test_guest_boot", "test_guest_volumes", "test_redundancy", "test_boot_order"),

@@ -13,14 +13,13 @@ from blackstart.errors import IncidentError, UsageError
 from blackstart.loader.inventory import load as load_inventory
 from blackstart.model.act import parse_act
 from blackstart.replay.bench import inventory_with_changes
-from blackstart.replay.loading import Case, cases, load, load_all, select_cases
+from blackstart.replay.loading import Case, load, load_all, select_cases
 from tests.support.checks.check_runner import CHECKS, checks_in
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import EFI, KNOWN, claim, document, promise
+from tests.support.rack.incidents import CASES, OURS
 from tests.support.sites.rack_inventory import RACK
 
-OURS = load_all(ROOT / "incidents", KNOWN)
-CASES = cases(OURS)
 EVERY_CHECK = checks_in(*(file.stem for file in CHECKS.glob("test_*.py")))
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
-from xml.etree.ElementTree import fromstring
 
 import pytest
 from click.testing import CliRunner
@@ -21,16 +20,9 @@ from blackstart.reports.findings.book import Book, findings_file, update_under_l
 from blackstart.reports.history.record import Missed, note_missed
 from blackstart.runtime.shipped import resolve_shipped
 from tests.support.reports.drill_directory import Story, make
+from tests.support.reports.page_text import ODD, texts
 
-ODD = "<script>alert('x')</script> & \x1b[31m"
 WRONG = Judgement(name="services", target="web", verdict=Verdict.FAIL, reason=ODD)
-
-
-def texts(page: str, kind: str) -> list[str]:
-    """Return the text of each element that has this class."""
-    body = re.sub(r"<!doctype.*</head>", "<html>", page, flags=re.DOTALL)
-    found = (it for it in fromstring(body).iter() if kind in it.get("class", "").split())
-    return [" ".join(" ".join(it.itertext()).split()) for it in found]
 
 
 @pytest.fixture(scope="module")

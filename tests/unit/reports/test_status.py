@@ -26,9 +26,9 @@ from blackstart.runtime.shipped import resolve_shipped
 from blackstart.twin import loss
 from blackstart.verification.results import log_verification
 from tests.support.reports.drill_directory import Story, make
+from tests.support.reports.page_text import ODD, texts
 from tests.support.sites import power_sites
-from tests.unit.power.test_unreadable_hosts import calculate, unreachable
-from tests.unit.reports.test_page import ODD, texts
+from tests.support.sites.power_forecast import calculate, unreachable
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 RACK = load(resolve_shipped("inventory/rack.yaml"))

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.runtime.invocation import module_command, pytest_command
+from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
-from tests.unit.plugin.test_plugin import CONFTEST, inventory_text
 
 SCENARIO = """
 import os, time

@@ -15,9 +15,9 @@ from blackstart.monitoring import notify as telling
 from blackstart.simulation import drivers
 from blackstart.simulation.world import World
 from tests.support.common import inline_pytest
+from tests.support.drills.plugin_runner import CONFTEST, SCENARIO, inventory_text
 from tests.support.paths import ROOT
-from tests.unit.cli.test_verify import FEW, Home
-from tests.unit.plugin.test_plugin import CONFTEST, SCENARIO, inventory_text
+from tests.support.verify.command_line import FEW, Home
 
 MARK = "canary"
 # Apprise loads all of its services, and one imports a module that Python is about to drop.

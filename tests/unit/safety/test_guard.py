@@ -10,10 +10,10 @@ import pytest
 
 from blackstart.errors import Unreachable
 from blackstart.model.facts import Observed
-from blackstart.model.inventory import Inventory
 from blackstart.safety import halt
 from blackstart.simulation.drivers import SimulatedPower
 from blackstart.simulation.world import Lies, World
+from tests.support.guards.consent import without_consent
 from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import damaged, refusal, refusals, request_for, unreverted
 
@@ -29,15 +29,6 @@ def test_drill_is_refused_unless_the_arm_option_gives_the_site_name(
     tmp_path: Path, armed: str | None
 ) -> None:
     assert "--arm lab" in refusals(request_for(tmp_path, armed=armed))["armed"]
-
-
-def without_consent(fault: str) -> Inventory:
-    inventory = small_site()
-    nodes = inventory.model_dump(mode="json")["nodes"]
-    del nodes["a1"]["may_break"][fault]
-    for node in nodes.values():
-        node["boot_budget"] = "90s"
-    return small_site(nodes=nodes)
 
 
 def test_power_cut_is_refused_when_the_host_has_opted_in_only_to_other_faults(

@@ -13,8 +13,9 @@ from blackstart import lose_packets, reboot, restart_service, step_clock, stop_s
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.model.circumstances import Capacity, Managed, Memory
 from blackstart.model.proxmox_facts import ClusterVotes, QuorumDevice
-from blackstart.simulation.snapshot import GIB, observed, unavailable
+from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import Lies
+from tests.support.guards.node_memory import memory
 from tests.unit.safety.guarding import (
     answer,
     cluster,
@@ -24,12 +25,6 @@ from tests.unit.safety.guarding import (
     refusals,
     request_for,
 )
-
-
-def memory(free_gib: int, **guests: int) -> Memory:
-    nodes = {"a1": Capacity(total=99 * GIB, used=0), "a2": Capacity(total=64 * GIB, used=0)}
-    nodes["a2"] = Capacity(total=64 * GIB, used=(64 - free_gib) * GIB)
-    return Memory(nodes=nodes, guests={f"vm:{sid[2:]}": gib * GIB for sid, gib in guests.items()})
 
 
 class TestSurvivorMemory:

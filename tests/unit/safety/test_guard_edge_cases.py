@@ -34,6 +34,7 @@ from blackstart.safety.journal import Journal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.snapshot import DAY_S, GIB, observed, unavailable
 from tests.support.common.matchers import Ending
+from tests.support.guards.network_path import HERE, machine
 from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import (
     answer,
@@ -45,7 +46,6 @@ from tests.unit.safety.guarding import (
     request_for,
     under,
 )
-from tests.unit.safety.test_guard_path import HERE, machine
 
 UNREAD = unavailable("no answer")
 BARE = {"guests": {}, "dns": None, "compose": {}, "backups": {}, "services": {}, "proxmox": None}

@@ -15,62 +15,34 @@ from blackstart.model.facts import Observed
 from blackstart.model.open_writes import (
     HostWrites,
     NfsExport,
-    OpenFile,
     ServedFile,
     ServerWrites,
     ShareMount,
     Traffic,
 )
-from blackstart.model.strength import KEY, Strength
+from blackstart.model.strength import Strength
 from blackstart.safety.guard import Request, run_guards
 from blackstart.simulation.snapshot import observed, unavailable
+from tests.support.guards.open_writes import (
+    CLIENT,
+    HARD,
+    SERVER,
+    SITE,
+    SOFT,
+    lasting,
+    outage,
+    writing,
+)
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, at, planned, refusal, request_for, under
+from tests.unit.safety.guarding import answer, at, refusal, request_for
 
 NAME = "open-writes"
-SITE = small_site(
-    mounts={"vms": {"host": "a1", "path": "/mnt/vms", "server": "a2", "export": "/export/vms"}}
-)
-CLIENT, SERVER = (str(SITE.nodes[name].address) for name in ("a1", "a2"))
 LAPTOP = "192.0.2.77"
-HARD = ShareMount(
-    path="/mnt/vms", source="a2:/export/vms", protocol="nfs", address=SERVER, mode="hard"
-)
-SOFT = HARD.model_copy(update={"mode": "soft"})
 SMB = ShareMount(path="/mnt/smb", source="//a2/media", protocol="smb", address=SERVER, mode="SMB")
 EXPORTS = (
     NfsExport(path="/export/vms", devices=frozenset({"8:1"})),
     NfsExport(path="/export/other", devices=frozenset({"8:2"})),
 )
-
-
-def outage(
-    drills: Path,
-    fault: str = "nas-stop",
-    strength: Strength | None = None,
-    **writes: Observed[HostWrites],
-) -> Request:
-    """Return the request for an outage of a2's shares, of 10 s by default."""
-    request = planned(
-        at(request_for(drills), inventory=SITE),
-        fault=fault,
-        target="a1" if fault == "nas-cut-off" else "a2",
-        blast_radius=("mount/vms",),
-        parameters={KEY: (strength or lasting(10)).model_dump()},
-    )
-    return under(request, writes=writes)
-
-
-def lasting(seconds: float, **values: Any) -> Strength:
-    return Strength(values={"duration": seconds, **values}, defaults={"duration": 20.0})
-
-
-def writing(mount: ShareMount, content: Any = "guest disk", **changes: str) -> HostWrites:
-    """Return a host on which one file is open for writing on ``mount``."""
-    mount = mount.model_copy(update=changes)
-    path = f"{mount.path}/disk.raw"
-    file = OpenFile(path=path, mount=mount, holder="kvm (pid 7)", content=content, inode=12)
-    return HostWrites(mounts=(mount,), files=(file,))
 
 
 def serving(**fields: Any) -> Observed[HostWrites]:

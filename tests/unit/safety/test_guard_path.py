@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
@@ -12,30 +12,10 @@ import pytest
 from blackstart.model.circumstances import Here, LocalMount, Route
 from blackstart.model.inventory import Inventory
 from blackstart.model.site_network import HostNetwork, SiteNetwork
-from blackstart.simulation.snapshot import observed, unavailable
+from blackstart.simulation.snapshot import unavailable
+from tests.support.guards.network_path import HERE, LAN, machine, through
 from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, planned, refusal, request_for, under
-
-LAN = IPv4Network("10.0.0.0/24")
-ANYWHERE = IPv4Network("0.0.0.0/0")
-HERE = Here(
-    boot_id="the harness",
-    addresses=(IPv4Address("10.0.0.200"),),
-    routes=(
-        Route(network=LAN, gateway=None, metric=0),
-        Route(network=ANYWHERE, gateway=IPv4Address("10.0.0.254"), metric=100),
-    ),
-    resolvers=("10.0.0.101", "10.0.0.103"),
-    mounts=(LocalMount(path="/", server=None),),
-)
-
-
-def machine(**changes: Any) -> dict[str, Any]:
-    return {"machine": observed(HERE.model_copy(update=changes))}
-
-
-def through(gateway: str) -> Route:
-    return Route(network=ANYWHERE, gateway=IPv4Address(gateway), metric=0)
 
 
 def named_controllers(**also: Any) -> Inventory:

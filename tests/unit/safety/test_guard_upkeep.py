@@ -8,13 +8,13 @@ import pytest
 
 from blackstart.model.circumstances import (
     NewestFile,
-    RunningTask,
     StorageHealth,
     Store,
     Work,
     WorkKind,
 )
 from blackstart.simulation.snapshot import DAY_S, observed, unavailable
+from tests.support.guards.maintenance import task
 from tests.support.sites.inventories import small_site
 from tests.unit.safety.guarding import answer, cluster, planned, refusal, request_for, under
 
@@ -57,10 +57,6 @@ class TestEtcPveBackup:
             nodes_down=(),
         )
         assert answer("etc-pve-backup", asked).because == "no Proxmox node goes down"
-
-
-def task(kind: str, subject: str = "101") -> RunningTask:
-    return RunningTask(kind=kind, node="a2", subject=subject, user="root@pam")
 
 
 def working(text: str) -> object:

@@ -3,35 +3,20 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from blackstart.model.inventory import Window
-from blackstart.safety.guard import Request
-from blackstart.simulation.world import World
-from tests.support.sites.inventories import small_site
+from tests.support.guards.time_window import MORNING, asked_at, wall
 from tests.unit.safety.guarding import answer, refusal, request_for
 
 NIGHT = {"days": ["sat"], "opens": "23:00", "closes": "04:00", "timezone": "Europe/Berlin"}
-MORNING = {"days": ["sat", "sun"], "opens": "02:00", "closes": "05:00", "timezone": "Europe/Berlin"}
-
-
-def wall(text: str) -> float:
-    return datetime.fromisoformat(text).timestamp()
 
 
 def window(**changes: Any) -> Window:
     return Window.model_validate({**MORNING, **changes})
-
-
-def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> Request:
-    def then(world: World) -> None:
-        world.clock.epoch = wall(text) - world.clock.now
-
-    return request_for(tmp_path, inventory=small_site(window=declared), spoil=then)
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,7 @@
 """Journals of real, twin and simulated drills, and which of their faults count as open."""
 
 import json
-from contextlib import closing
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -19,22 +17,10 @@ from blackstart.safety.open_faults import (
     open_faults_of_other_sites,
     unregister_closed_drills,
 )
+from tests.support.drills.journals import CLOCK, planned, write
 
-CLOCK = SimpleNamespace(wall=lambda: 100.12345, monotonic=lambda: 1.12345)
 BEGIN = ("drill.begin", {"site": "lab", "inventory": "home.yaml"})
 START = {"kind": "start-unit", "unit": "a.service"}
-
-
-def planned(fault="reboot", target="a1", **more):
-    plan = {"fault": fault, "target": target, "blast_radius": [], "rescue": [], **more}
-    return PLANNED, {"plan": plan | {"reversibility": "reversible"}}
-
-
-def write(directory, *steps):
-    with closing(Journal(directory, CLOCK)) as journal:
-        for step, data in steps:
-            journal.write(step, **data)
-    return journal.path
 
 
 @pytest.mark.parametrize("kind", SiteKind)

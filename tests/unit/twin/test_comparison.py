@@ -1,11 +1,9 @@
 """What counts as a loss, and whose fault it is."""
 
-import subprocess
 from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drivers.base import CommandResult
 from blackstart.hoststate.logs import best_line
 from blackstart.hoststate.model import Container, Interface, Listener, Module, Modules, Mount
 from blackstart.model.host_units import mount_unit
@@ -13,13 +11,8 @@ from blackstart.twin.blame import examiner as causes
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
 from tests.support.copies import twin_host
 from tests.support.copies import twin_states as host
+from tests.support.copies.twin_losses import NFS, Twin, losses
 from tests.support.copies.twin_states import DEAD, FAILED, RUNNING, snapshot
-
-NFS = {**host.MOUNTS, "/mnt/media": Mount(source="nas:/media", type="nfs4")}
-
-
-def losses(before=None, **twin):
-    return host.baseline(before).compare(snapshot(boot_id="twin", **twin))[0]
 
 
 def keys(found):
@@ -107,39 +100,6 @@ def test_comparison_reports_a_kernel_module_only_when_it_is_unavailable_in_the_t
 )
 def test_mount_unit_name_is_escaped_from_the_path_as_systemd_does(path, unit):
     assert mount_unit(path) == unit
-
-
-class Twin:
-    """Runs the real queries in a shell, with stand-ins for systemctl, journalctl and dmesg."""
-
-    def __init__(self, directory, journals, kernel="", shown=""):
-        for unit, lines in journals.items():
-            (directory / f"--unit={unit}").write_text("".join(f"[  9.1] {it}\n" for it in lines))
-        (directory / "shown").write_text(shown)
-        (directory / "kernel").write_text(kernel)
-        programs = {
-            "journalctl": 'for last; do :; done; cat -- "$last"',
-            "systemctl": '[ "$2" = --value ] || cat shown',
-            "dmesg": "cat kernel",
-            "find": ":",
-            "sed": ":",
-        }
-        for name, text in programs.items():
-            (directory / name).write_text(f"#!/bin/sh\n{text}\n")
-            (directory / name).chmod(0o755)
-        self.directory = directory
-
-    def run(self, _host, command, *, timeout_s, stdin):
-        done = subprocess.run(
-            ["sh", "-c", command],
-            input=stdin,
-            cwd=self.directory,
-            env={"PATH": f"{self.directory}:/usr/bin:/bin"},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        return CommandResult(done.returncode, done.stdout, done.stderr)
 
 
 def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **more):

@@ -24,8 +24,8 @@ from blackstart.twin.loss import (
 )
 from tests.support.common.matchers import Ending
 from tests.support.copies import twin_host, twin_states
+from tests.support.copies.server_states import site
 from tests.support.copies.twin_states import DEAD, FAILED, RUNNING, baseline, snapshot
-from tests.unit.twin.test_lacks import site
 
 USUAL = {UNITS, PORTS, CONTAINERS, NETWORK, MOUNTS, MODULES}
 WITH_CUSTOM = snapshot().model_copy(update={"custom": {"a": Observed(source="", value={})}})

@@ -16,7 +16,7 @@ from blackstart.twin.hosted import running_guests, split_tolerated
 from blackstart.twin.loss import GUESTS, NO_NAS, UPGRADE_INSTALLS, UPGRADE_KEEPS, Loss
 from blackstart.twin.upgrade import findings as upgrade_findings
 from tests.support.copies import twin_states
-from tests.unit.twin.test_findings import BASELINE, EQUAL, trial
+from tests.support.copies.twin_findings import BASELINE, EQUAL, trial
 
 VM = Guest(id="100", name="ha", is_vm=True, status="running", manager="proxmox")
 WEB = Guest(id="200", name="web", is_vm=False, status="running", manager="proxmox")

@@ -9,7 +9,7 @@ import pytest
 from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.model import Interface, Mount
 from blackstart.model.finding import Breaks, Severity
-from blackstart.twin.findings import FindingFactory, describe, evidence_of, findings, summary
+from blackstart.twin.findings import FindingFactory, describe, evidence_of, summary
 from blackstart.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -26,32 +26,13 @@ from blackstart.twin.loss import (
 )
 from tests.support.common.matchers import Ending
 from tests.support.copies import twin_states
+from tests.support.copies.twin_findings import BASELINE, CHECKS, COMMAND, EQUAL, results, trial
 
-COMMAND = "blackstart verify --twin"
 MINOR = Lack("no sensor", minor=True)
 PORT = Problem(part="ports", text="80 is closed", subject="80/tcp")
 UNIT = Problem(part="units", text="", subject="a")
 FAILED = Loss(UNITS, "a", "a has failed")
 WITH_PORT = replace(FAILED, problem=UNIT, consequences=(PORT,))
-BASELINE = twin_states.baseline()
-EQUAL = BASELINE.compare(twin_states.snapshot())[1]
-CHECKS = {BOOTS, UNITS, PORTS, COMPLETE, RESEMBLES, UNCHANGED}
-
-
-def trial(*losses, **changes):
-    usual = {
-        **{"name": "nas", "losses": losses, "compared": CHECKS, "logged_in": True},
-        **{"boots": ["power cut"], "seconds": 125, "cache": SimpleNamespace(fetched=3 << 20)},
-        **dict.fromkeys(("screenshot", "kernel", "assessment", "guests", "booted_guests")),
-        **{"guest_gaps": {}, "tolerated": ()},
-        "expected": SimpleNamespace(baseline=BASELINE),
-        "settings": SimpleNamespace(inventory=BASELINE.inventory),
-    }
-    return SimpleNamespace(**usual | changes)
-
-
-def results(*losses, **changes):
-    return list(findings(trial(*losses, **changes), COMMAND))
 
 
 @pytest.mark.parametrize(

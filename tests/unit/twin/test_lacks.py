@@ -9,8 +9,6 @@ import pytest
 from blackstart.hoststate.categories import category_of
 from blackstart.hoststate.model import (
     Container,
-    Database,
-    DatabaseServer,
     Directory,
     Exchange,
     Firewall,
@@ -39,8 +37,9 @@ from blackstart.twin.loss import (
     Loss,
 )
 from tests.support.copies import twin_host, twin_states
+from tests.support.copies.server_states import server, site
+from tests.support.copies.twin_losses import NFS, Twin, losses
 from tests.support.copies.twin_states import FAILED, RUNNING, snapshot
-from tests.unit.twin.test_comparison import NFS, Twin, losses
 
 LOCAL, REMOTE = ("127.0.0.1:8101",), ("192.0.2.50:8123",)
 MEDIA = Directory(
@@ -51,25 +50,6 @@ MEDIA = Directory(
     files=9,
     is_remote=True,
 )
-
-
-def site(status, upstreams=(), name="photos.lan"):
-    key = f"80/tcp http {name} /"
-    about = {"protocol": "http", "endpoint": "80/tcp", "owner": "nginx.service", "port": 80}
-    question = Question(id=key, name=name, path="/", upstreams=upstreams, **about)
-    answer = (
-        ServiceReply(error=status)
-        if isinstance(status, str)
-        else ServiceReply(status=status, final=status)
-    )
-    return {key: Exchange(question=question, answer=answer)}
-
-
-def server(engine, path, **database):
-    found = DatabaseServer(
-        owner="db.service", engine=engine, path=path, databases={"0": Database(**database)}
-    )
-    return {f"db.service {engine}": found}
 
 
 def explain(directory, before, journals, *, unanswered=(), **twin):

@@ -13,6 +13,7 @@ from blackstart.twin import screen
 from blackstart.twin.console import Console
 from blackstart.twin.host import Disk, Nic
 from blackstart.twin.machine import Machine
+from tests.support.common.processes import is_running
 from tests.support.copies import twin_host
 from tests.support.copies.twin_host import boot_sector, cache_of, wait_until
 from tests.support.paths import ROOT
@@ -175,13 +176,6 @@ with parts.cache_of(Path(sys.argv[2]), streams) as cache:
         test_machine.wait_for_prompt(machine)
         reach("written", machine.process.pid)
 """
-
-
-def is_running(pid):
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
-    except OSError:
-        return False
 
 
 @pytest.mark.parametrize("stage", ["reading", "starting", "booting", "written"])

@@ -1,7 +1,6 @@
 """How boots confirm a loss, and the findings and the decision that follow."""
 
 from dataclasses import replace
-from datetime import date
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -9,8 +8,6 @@ import pytest
 
 from blackstart.cli.verify_twin import TwinOptions, boot_twins, take_twin_options
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.act import parse_act
-from blackstart.model.finding import decide
 from blackstart.model.inventory import Inventory
 from blackstart.twin.boot import Outcome
 from blackstart.twin.findings import findings
@@ -18,6 +15,7 @@ from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, NO_HARDWARE, NO_NETWOR
 from blackstart.twin.resources import Resources
 from blackstart.twin.trial import boot_until_confirmed
 from tests.support.copies import twin_host
+from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import SITE
 
 NGINX, APACHE, CRON = (Loss(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron"))
@@ -66,11 +64,6 @@ def findings_of(*losses, logged_in=True, kernel=None):
         cache=SimpleNamespace(fetched=300 << 20),
     )
     return list(findings(trial, "blackstart verify nas --twin"))
-
-
-def decision(found, act="reboot:nas", **more):
-    inventory = Inventory.model_validate(SITE | more)
-    return decide(found, parse_act(act, inventory), inventory, date(2030, 1, 1)).word
 
 
 @pytest.mark.parametrize(

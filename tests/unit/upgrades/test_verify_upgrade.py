@@ -22,9 +22,8 @@ from blackstart.upgrades.report import GUEST_RUNS, Upgrading
 from blackstart.upgrades.rollback import HostReading, kernel_rollback, snapshot_rollback
 from blackstart.upgrades.store import STATES, KeptState, load_state
 from tests.support.checks.check_runner import checks_in
-from tests.support.vendors.pve_recorded_cluster import typed
-from tests.unit.hoststate.test_readers import site as site_with_guest
-from tests.unit.upgrades.test_system_state import (
+from tests.support.sites.guests_without_ssh import site as site_with_guest
+from tests.support.states.upgrade_states import (
     FAILED,
     WEB,
     container,
@@ -34,6 +33,7 @@ from tests.unit.upgrades.test_system_state import (
     system,
     units,
 )
+from tests.support.vendors.pve_recorded_cluster import typed
 
 RUNNING, NEW = "6.1.0-27-amd64", "6.1.0-28-amd64"
 EVENING = datetime(2027, 1, 15, 20, tzinfo=UTC)

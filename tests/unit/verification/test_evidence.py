@@ -1,64 +1,35 @@
 """Which results of a later run close a finding, and which leave it open."""
 
-from datetime import UTC, datetime, timedelta
-from pathlib import Path
-
 import pytest
 
 from blackstart.hoststate.model import Container, Mount
 from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Severity
-from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_fact
 from blackstart.model.races import ConfirmedRace, Race, RaceTest, SurvivedDelays
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
-from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, Deficiency, Details
-from blackstart.verification.evidence import MAX_BOOTS, Evidence, apply_evidence, running_items
+from blackstart.reports.findings.deficiency import NEWLY_HIDDEN
+from blackstart.verification.evidence import MAX_BOOTS, running_items
 from blackstart.verification.races import race_findings
 from tests.support.common.matchers import Ending
-from tests.support.verify.scripted_host import SITE, finding
+from tests.support.verify.scripted_host import finding
+from tests.support.verify.stored_findings import (
+    FAIL,
+    PASS,
+    TWIN,
+    UNPROVEN,
+    A,
+    B,
+    accept,
+    boot,
+    day,
+    failure,
+    of_twin,
+    recorded,
+    run,
+    running,
+    stored,
+)
 from tests.unit.hoststate.states import state
 from tests.unit.hoststate.subjects.cases import engines, unit, units
-
-PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
-A, B, TWIN = "a.service", "b.service", "twin_runs_units"
-
-
-def day(number):
-    return datetime(2030, 1, 1, tzinfo=UTC) + timedelta(days=number)
-
-
-def running(*names):
-    return state(**units(dict.fromkeys(names, unit())))
-
-
-def failure(*items, check="check", problem="wrong", **more):
-    return finding(check, FAIL, problem, items=items, **more)
-
-
-def boot(at=1.5, verdict=PASS, boot_id="b", **more):
-    times = {"at": day(at), "state_at": day(0)}
-    return ObservedBoot(host="nas", boot_id=boot_id, verdict=verdict, summary="", **times, **more)
-
-
-def accept(item=None, check="check"):
-    return {"check": check, "target": "nas", "reason": "known", "until": "2999-01-01", "item": item}
-
-
-def run(*findings, state=running(), boot=None, accept=(), **more):  # noqa: B008
-    states, boots = ({"nas": it} if it else {} for it in (state, boot))
-    return findings, {"states": states, "boots": boots, **more}, accept
-
-
-def recorded(*runs, **stored):
-    """Return the record after one run on each day, from day 1."""
-    book = Book(site="rack", **stored)
-    for number, (findings, more, accepted) in enumerate(runs, 1):
-        evidence = Evidence(**{"at": day(number), "findings": findings} | more)
-        inventory = Inventory.model_validate(SITE | {"accept": list(accepted)})
-        book = apply_evidence(book, evidence, inventory, Path("no drills"))
-    return book
 
 
 def test_running_services_and_mounts_are_listed_without_failed_or_transient_ones():
@@ -204,20 +175,10 @@ def test_risk_acceptance_for_a_check_causes_no_warning_when_the_checks_finding_i
     assert recorded(run(accept=[accept()]), findings=[item]).open_findings == ()
 
 
-def stored(source, claim, target="nas", problem=f"{A} is lost", **details):
-    times = {"since": day(0), "seen": day(0), "found_by": "", "severity": Severity.CRITICAL}
-    usual = {"source": source, "claim": claim, "target": target, "problem": problem}
-    return Deficiency(**usual, **times, details=Details(**details))
-
-
 def test_newly_suppressed_failure_is_detected_by_comparing_with_a_legacy_finding_message():
     earlier = [stored("verify", "check")]
     book = recorded(run(failure(A, B), accept=[accept()]), findings=earlier)
     assert book.findings[-1].problem == Ending(f"now also hides {B}")
-
-
-def of_twin(**more):
-    return stored("verify", TWIN, results=(failure(check=TWIN, **more),))
 
 
 def of_drill(claim="came-back", fault="reboot", targets=("nas",), **more):

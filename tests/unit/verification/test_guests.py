@@ -6,9 +6,9 @@ from blackstart.hoststate.guests.model import Event
 from blackstart.verification import stops
 from blackstart.verification.previous_boot import PreviousBoot
 from tests.support.states.hypervisor_states import BIOS, container, node, rebooted, vm
+from tests.support.verify.rebooting_host import Host, snapshot
 from tests.unit.hoststate.states import nginx, state
 from tests.unit.hoststate.subjects.cases import unit, units
-from tests.unit.verification.test_observer import Host, snapshot
 
 SERVING, IDLE = state(**nginx("active")), state(**nginx("inactive"))
 

@@ -5,8 +5,8 @@ import pytest
 from blackstart.hoststate.read import StateReader
 from blackstart.verification import stops
 from blackstart.verification.previous_boot import PreviousBoot
+from tests.support.states.guest_cases import BROKEN, SERVING
 from tests.support.states.hypervisor_states import container, node
-from tests.unit.hoststate.guests.test_compare import BROKEN, SERVING
 
 GUEST_PARTS = ("guests", "hypervisor", "guest_states")
 

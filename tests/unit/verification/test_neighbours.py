@@ -21,7 +21,7 @@ from blackstart.verification.observation import HostObservation, ObservationRequ
 from blackstart.verification.previous_boot import PreviousBoot
 from tests.support.common.matchers import Ending
 from tests.support.verify.scripted_host import PHOTOS
-from tests.unit.verification.test_evidence import boot, day
+from tests.support.verify.stored_findings import boot, day
 
 
 @pytest.fixture

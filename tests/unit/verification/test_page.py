@@ -4,8 +4,8 @@ from pathlib import Path
 
 from blackstart.model.finding import CAME_BACK, Severity
 from blackstart.model.verdict import Verdict
+from tests.support.reports.page_text import texts
 from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
-from tests.unit.reports.test_page import texts
 
 
 def services(home):

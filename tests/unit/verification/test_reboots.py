@@ -19,8 +19,8 @@ from blackstart.verification.previous_boot import (
     Boot,
     PreviousBoot,
 )
+from tests.support.verify.rebooting_host import NOW, snapshot
 from tests.support.verify.scripted_host import NGINX, PHOTOS, VirtualTime
-from tests.unit.verification.test_observer import NOW, snapshot
 
 
 def test_watch_sends_one_notification_for_a_reboot_after_which_all_services_return(home):

@@ -42,10 +42,10 @@ from blackstart.verification.memory import (
 from blackstart.verification.record import HOST_FINDINGS, SiteRecord, findings_file_of_host
 from blackstart.verification.status import read_site_status, result_file
 from tests.support.common.matchers import Ending
+from tests.support.drills.journals import planned, write
+from tests.support.verify.rebooting_host import snapshot
 from tests.support.verify.scripted_host import SITE, finding
-from tests.unit.safety.test_journal_kinds import planned, write
-from tests.unit.verification.test_evidence import TWIN, boot, day, failure, of_twin, stored
-from tests.unit.verification.test_observer import snapshot
+from tests.support.verify.stored_findings import TWIN, boot, day, failure, of_twin, stored
 
 INVENTORY, DRILLS = Inventory.model_validate(SITE), Path("drills")
 

@@ -23,8 +23,8 @@ from blackstart.verification.request import Twins, VerifyRequest
 from blackstart.verification.run import run_verify, save_result
 from blackstart.verification.status import read_site_status, result_file
 from tests.support.common.matchers import Ending
+from tests.support.states.startup_states import client
 from tests.support.verify.scripted_host import SITE, finding
-from tests.unit.hoststate.startup.test_dependencies import client
 
 DRILLS, OWN = Path("drills"), Path("own")
 FAILS = finding("extra", Verdict.FAIL, "wrong")

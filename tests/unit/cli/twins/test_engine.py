@@ -14,12 +14,12 @@ from blackstart.cli import verify_twin
 from blackstart.cli.twins import engine, progress, worker
 from blackstart.cli.verify_twin import TwinOptions, boot_twins
 from blackstart.model.inventory import Inventory
+from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_host import wait_until
+from tests.support.servers.dask_cluster import Cluster, running
 from tests.support.servers.sshd import free_port
 from tests.unit.cli.twins import jobs
-from tests.unit.plugin.test_engine import Cluster, running
 from tests.unit.twin.conftest import qemu  # noqa: F401
-from tests.unit.twin.test_verdict import decision
 
 TIMEOUT_S = 600
 pytestmark = pytest.mark.timeout(2 * TIMEOUT_S)

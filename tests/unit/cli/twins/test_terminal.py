@@ -8,9 +8,9 @@ import termios
 import threading
 from contextlib import contextmanager
 
+from tests.support.common.terminal import read_all
 from tests.support.copies.twin_host import wait_until
 from tests.support.paths import ROOT
-from tests.unit.cli.test_stopped_terminal import read_all
 
 COMMAND = """
 import fcntl, sys, termios, time

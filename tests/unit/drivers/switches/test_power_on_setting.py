@@ -21,7 +21,7 @@ from tests.support.checks.proxmox_cases import assert_red, assert_unproven, site
 from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 from tests.support.sites.doctor_site import contacts, only
 from tests.support.sites.proxmox_site import inventory
-from tests.unit.collect.test_readiness import collector
+from tests.support.sites.readiness_collector import collector
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, Lab
 
 STAYING_OFF = [

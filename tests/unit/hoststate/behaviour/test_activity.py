@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.hoststate.agent.behaviour_roles import count_writes
 from blackstart.hoststate.behaviour.history import with_history
+from tests.support.states.after_fault import AGE, ON_SHARE, after_fault
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
-from tests.unit.hoststate.behaviour.test_after_fault import AGE, ON_SHARE, after_fault
 
 PAUSED = {"log": [("An I/O error occurred, paused. [Errno 112] Host is down: '/mnt/a/x'", 731)]}
 UNRELATED = {"log": [("An I/O error occurred, paused. No space left: '/var/x'", 731)]}

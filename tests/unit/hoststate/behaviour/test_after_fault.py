@@ -9,33 +9,20 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.hoststate.agent.behaviour_blocked import find_blocked
-from blackstart.hoststate.fault_window import FaultWindow
-from blackstart.hoststate.model import Directory, Mount
-from blackstart.hoststate.onsets import with_onsets
-from tests.support.states.behaviour_states import APP, connected, holding, judge, outcome
+from blackstart.hoststate.model import Mount
+from tests.support.states.after_fault import (
+    AGE,
+    ON_SHARE,
+    READ_AT,
+    SHARE,
+    after_fault,
+    uses,
+)
+from tests.support.states.behaviour_states import connected, holding, outcome
 
-NAS = frozenset({"nas", "192.0.2.20"})
-READ_AT, AGE = 1000, 1000
-"""With these, a time since the service's start is also a Unix time."""
-FAULT = FaultWindow(700, 820, NAS, context="nas takes 95s to reboot")
 ERROR = "sync: error syncing 'entries': Input/output error"
-SHARE = {"/mnt/a": Mount(source="nas.lan:/a", type="nfs", server="192.0.2.20")}
 OTHER_SHARE = {"/mnt/a": Mount(source="other:/a", type="nfs", server="192.0.2.30")}
 IMAGE = {"/srv": Mount(source="/dev/loop0", type="ext4", backing_file="/mnt/a/disk.raw")}
-
-
-def uses(path, mounts):
-    directory = Directory(owner=APP, role="option", path=path, kind="directory")
-    return {"mounts": mounts, "directories": {"d": directory}}
-
-
-ON_SHARE = uses("/mnt/a", SHARE)
-
-
-def after_fault(was, now, parts=(), fault=FAULT):
-    was, now = was | {"age": AGE}, now | {"age": AGE}
-    result = judge(was, now, rebooted=False, later=READ_AT, parts=parts, fault=fault)
-    return with_onsets(result, fault)
 
 
 def logs(first, last, step=20, line=ERROR):

@@ -7,7 +7,6 @@ import subprocess
 import sys
 import time
 from tempfile import TemporaryDirectory
-from types import SimpleNamespace
 
 import pytest
 
@@ -16,9 +15,9 @@ from blackstart.hoststate.agent.behaviour import describe_services
 from blackstart.hoststate.agent.behaviour_evidence import Files
 from blackstart.hoststate.agent.behaviour_logs import read_journal, read_log_file
 from blackstart.hoststate.agent.behaviour_processes import Holder, _covers, generalise
-from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.processes import Process
 from blackstart.linux.mounts import Mount
+from tests.support.hosts.process_services import services_of
 
 CLIENT = """
 import socket, sys
@@ -29,16 +28,6 @@ listener = socket.create_server(("127.0.0.1", 0))
 peer.send(b"hello")
 sys.stdin.read()
 """
-
-
-def services_of(excluded=(), **pids):
-    return SimpleNamespace(
-        owners={f"{name}.service": [Process(pid, 0, name, "", "")] for name, pid in pids.items()},
-        containers={},
-        container_of=lambda _: {},
-        disks=Disks({}, []),
-        request={"addresses": [], "exclude_paths": excluded, "paths": {}},
-    )
 
 
 @pytest.fixture(params=[socket.AF_INET, socket.AF_UNIX], ids=["tcp", "unix"])

@@ -14,7 +14,7 @@ import pytest
 from blackstart.hoststate.agent import behaviour_upcoming
 from blackstart.hoststate.agent.behaviour import describe_services
 from blackstart.hoststate.agent.processes import Process
-from tests.unit.hoststate.behaviour.test_agent import services_of
+from tests.support.hosts.process_services import services_of
 
 SERVICE = """
 import os, socket, sys, time

@@ -20,8 +20,9 @@ from blackstart.invariants.nothing_else_changed import differences_after_drill
 from blackstart.model.inventory import Tolerance
 from blackstart.model.observed import Observed, unknown_fact
 from tests.support.invariants.drill_evidence import good
+from tests.support.states.guest_cases import BROKEN, SERVING
 from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
-from tests.unit.hoststate.states import LISTENER, nginx, state
+from tests.unit.hoststate.states import nginx, state
 from tests.unit.hoststate.subjects.cases import boot, unit, units
 
 FAILED = Event(kind="failed", text="task qmstart: hookscript error")
@@ -48,8 +49,6 @@ STOPS = {
     "moved, stopped": ({"node": "b"}, "lost: *| on b: qm start 101"),
     "moved, no status": ({"node": "b", "status": "unknown"}, "unread: *"),
 }
-SERVING = state(**nginx("active"), ports=Ports(listeners={"80/tcp": LISTENER}))
-BROKEN = state(**nginx("failed"), ports=Ports(listeners={}))
 
 
 @pytest.mark.parametrize(("fields", "expected"), STOPS.values(), ids=STOPS)

@@ -23,8 +23,8 @@ from blackstart.verification.losses import loss_findings
 from blackstart.verification.memory import GoodState, HostMemory, Snapshot
 from blackstart.verification.moved_guests import with_departed_guests, with_former_guests
 from blackstart.verification.observation import ObservationRequest, came_back_finding
+from tests.support.states.guest_cases import BROKEN, SERVING
 from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
-from tests.unit.hoststate.guests.test_compare import BROKEN, SERVING
 
 BEFORE = node(container(), inside=SERVING)
 STARTED = container(process="9@9")

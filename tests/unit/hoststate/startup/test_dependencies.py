@@ -12,15 +12,11 @@ from blackstart.hoststate.startup.dependencies import dependencies_of
 from blackstart.hoststate.startup.ordering import parse_ordering
 from blackstart.model.races import NETWORK
 from tests.support.sites.graph_sites import inputs
-from tests.support.states.behaviour_states import APP, connected, holding, host, service
-from tests.support.states.startup_states import DISK, REDIS, VPN, ordering, server
+from tests.support.states.behaviour_states import APP, holding, host, service
+from tests.support.states.startup_states import DISK, REDIS, VPN, client, ordering, server
 
 INVENTORY = inputs().inventory
 PVE1, MAAS = str(INVENTORY.nodes["pve1"].address), str(INVENTORY.guests["maas"].address)
-
-
-def client(port, address):
-    return host({APP: service(**connected(port, address))})
 
 
 def test_service_dependencies_are_derived_from_connections_open_files_and_bound_ips():

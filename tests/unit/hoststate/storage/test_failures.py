@@ -8,43 +8,20 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.fault_window import FaultWindow
-from blackstart.hoststate.model import Directory
 from blackstart.hoststate.onsets import with_onsets
 from blackstart.hoststate.storage.health import SECTION
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS
 from blackstart.verification.fixes import with_sudo
 from tests.support.states.behaviour_states import holding, host, service
+from tests.support.states.file_system_errors import CLEAN, IMAGE, errors, read
 from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
 
-IMAGE = "/mnt/disks/my disk.raw"
-COMMON = ("clock 2000 100000", f"block loop0 7:0 - 0 {IMAGE}")
-CLEAN = "ext4 loop0 0"
 MOUNTED = "kernel [   60.1] EXT4-fs (loop0): mounted filesystem with ordered data mode."
 ABORTED = "kernel [  531.0] Aborting journal on device loop0-8."
 READ_ONLY = "kernel [  531.2] EXT4-fs (loop0): Remounting filesystem read-only"
 XFS = "kernel [  531.0] XFS (loop0): Filesystem has been shut down due to log error (0x2)."
 FAULT = FaultWindow(1500, 1620)
-
-
-def errors(count=1, at=1531, policy="remount-ro", function="ext4_lookup", mount_ticks=6000):
-    """Return ext4's counters. The host booted at 1000."""
-    return f"ext4 loop0 {count} {at} {at} {function} {mount_ticks} errors={policy}"
-
-
-def read(*lines, kind="ext4", flags="rw", options="rw", path="/srv/ledger", boot_id="first"):
-    table = f"90 1 7:0 / {path} {flags} shared:1 - {kind} /dev/loop0 {options}"
-    output = Output(
-        {"mounts": SectionOutput((table,)), SECTION.name: SectionOutput((*COMMON, *lines))}
-    )
-    directory = Directory(owner="ledger.service", role="option", path=path, kind="directory")
-    return state(
-        **boot(boot_id),
-        **units({"srv-ledger.mount": unit(sub="mounted", file="generated")}),
-        mounts=MOUNTS.parse(output),
-        directories={"d": directory},
-    )
 
 
 def compare(before, after, **rules):

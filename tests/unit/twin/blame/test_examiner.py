@@ -8,11 +8,11 @@ from blackstart.twin.blame import examiner, history
 from blackstart.twin.blame.usage import Held, Peer, Usage
 from blackstart.twin.judge import STILL_STARTING
 from blackstart.twin.loss import NO_NAS
+from tests.support.copies.server_states import server, site
 from tests.support.copies.twin_host import GATEWAY
+from tests.support.copies.twin_losses import NFS
 from tests.support.copies.twin_states import DEAD, FAILED, RUNNING, baseline, snapshot
 from tests.unit.twin.blame.twin import NAS, UP, Program, connect, look_up, reasons
-from tests.unit.twin.test_comparison import NFS
-from tests.unit.twin.test_lacks import server, site
 
 APP = "app.service"
 ZIGBEE = {"/dev/zigbee": "bc:0", "/dev/ttyUSB0": "bc:0"}

@@ -7,9 +7,9 @@ import pytest
 from blackstart.twin.coverage import assess_twin
 from blackstart.twin.findings import findings, summary
 from blackstart.twin.loss import CLAIMS, COMPLETE
+from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
 from tests.unit.twin.blame.twin import NAS, Program, connect
-from tests.unit.twin.test_verdict import decision
 
 NODES = SITE["nodes"] | {"broker": {"address": NAS}}
 MQTT, BACKUP, BROKEN = "mqtt.service", "backup.service", "broken.service"

@@ -22,8 +22,8 @@ from blackstart.twin.change.model import APPLIES, BOOTS, CLAIMS, KEEPS, LOGIN, C
 from blackstart.twin.emulator import OLDEST, Emulator
 from blackstart.twin.loss import NETWORK
 from tests.support.copies import twin_host
+from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import FAILED, RUNNING, SITE, UNITS, baseline, snapshot
-from tests.unit.twin.test_verdict import decision
 
 HEALTHY = snapshot(files={"/etc/network/interfaces": "1"})
 WITH_ALBUM = snapshot(UNITS | {"album.service": RUNNING})

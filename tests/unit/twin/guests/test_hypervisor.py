@@ -20,9 +20,14 @@ from blackstart.twin.guests.images import Layer
 from blackstart.twin.guests.survey import Survey
 from blackstart.twin.judge import no_login
 from blackstart.twin.loss import BOOTS, COMPLETE, GUESTS, RESEMBLES
+from tests.support.copies.scripted_twin import (
+    HEALTHY,
+    ScriptedTwin,
+    checks,
+    run,  # noqa: F401
+)
+from tests.support.copies.twin_decision import decision
 from tests.unit.twin.guests.definitions import disk, domain, libvirt_vm
-from tests.unit.twin.test_trial import HEALTHY, ScriptedTwin, checks, run  # noqa: F401
-from tests.unit.twin.test_verdict import decision
 
 # ruff: noqa: F811
 WEB = libvirt_vm()

@@ -17,12 +17,12 @@ from blackstart.twin.guests.answers import Answers
 from blackstart.twin.guests.appliance import Watch
 from blackstart.twin.machine import Machine
 from blackstart.twin.reader import Reader
+from tests.support.common.processes import is_running
 from tests.support.copies import twin_host
 from tests.support.copies.twin_host import boot_sector, wait_until
 from tests.support.paths import ROOT
 from tests.unit.collect.local import LocalRunner
 from tests.unit.twin.guests.definitions import BRIDGE, disk, libvirt_vm, proxmox_vm
-from tests.unit.twin.test_machine import is_running
 
 pytestmark = pytest.mark.skipif(not shutil.which("qemu-img"), reason="needs qemu-img")
 PROMPT = "web login: "

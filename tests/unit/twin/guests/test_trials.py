@@ -13,8 +13,13 @@ from blackstart.twin.guests.images import Layer
 from blackstart.twin.guests.sibling import Sibling
 from blackstart.twin.loss import UNITS
 from tests.support.copies import twin_host
+from tests.support.copies.scripted_twin import (
+    BROKEN,
+    HEALTHY,
+    ScriptedTwin,
+    run,  # noqa: F401
+)
 from tests.unit.twin.guests.definitions import libvirt_vm
-from tests.unit.twin.test_trial import BROKEN, HEALTHY, ScriptedTwin, run  # noqa: F401
 
 # ruff: noqa: F811
 

@@ -24,8 +24,8 @@ from blackstart.twin.loss import BOOTS, SLOW, UNITS, Loss
 from blackstart.twin.site import catch_up, first_boot, reader_process
 from blackstart.twin.site.running import Twins
 from tests.support.copies import twin_host, twin_states
+from tests.support.copies.server_states import site as web_site
 from tests.unit.twin.site import home
-from tests.unit.twin.test_lacks import site as web_site
 
 APP = Container(name="app", image="app", image_id="1", status="running", age_s=500)
 SMARTD = {**twin_states.UNITS, "smartd.service": twin_states.RUNNING}

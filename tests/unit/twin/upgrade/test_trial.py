@@ -36,7 +36,8 @@ from blackstart.twin.upgrade.install import Installation
 from blackstart.upgrades.job_log import Log
 from blackstart.upgrades.model import Package, Upgrade
 from tests.support.copies import twin_host, twin_states
-from tests.unit.twin.test_verdict import SITE, decision
+from tests.support.copies.twin_decision import decision
+from tests.support.copies.twin_states import SITE
 
 NGINX = Loss(UNITS, "nginx.service", "nginx.service has failed", unit="nginx.service")
 OFFLINE = replace(NGINX, lack=NO_NETWORK)

@@ -1,0 +1,12 @@
+"""The pages of the manual."""
+
+from __future__ import annotations
+
+from tests.support.paths import ROOT
+
+PAGES = [
+    *sorted(ROOT.glob("*.md")),
+    ROOT / "benchmarks/README.md",
+    ROOT / "reports/README.md",
+    *sorted(ROOT.glob("docs/**/*.md")),
+]

@@ -1,0 +1,26 @@
+"""Leave a fault open for ``recover`` to revert."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from blackstart.faults.base import PLAN
+from blackstart.model.deadman import DeadMan
+from blackstart.safety.journal import Journal
+from tests.support.drills.fault_families import fault_of
+from tests.support.drills.harness import Harness
+
+
+def broken(harness: Harness, family: str, name: str, *, site: str = "lab") -> None:
+    """A fault, and the journal of a harness that died with it active."""
+    fault = fault_of(family)
+    plan = fault.plan(harness.site)
+    if plan.undo:
+        plan = replace(plan, deadman=DeadMan(name, plan.undo_host or plan.target, 12))
+        assert plan.deadman is not None
+        harness.site.deadmen.arm(plan.deadman, plan.undo)
+    journal = Journal(harness.drills / name, harness.world.clock)
+    journal.write("drill.begin", site=site)
+    journal.write("fault.planned", plan=PLAN.dump_python(plan, mode="json"))
+    fault.inject(harness.site, plan)
+    journal.close()

@@ -1,0 +1,14 @@
+"""Leave a fault open as a released version would."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+from blackstart.safety.journal import Journal
+from blackstart.safety.open_faults import PLANNED
+
+
+def leave_open(harness, plan):
+    with closing(Journal(harness.drills / "killed", harness.site.clock)) as journal:
+        journal.write("drill.begin", site=harness.world.inventory.site)
+        journal.write(PLANNED, plan=plan)

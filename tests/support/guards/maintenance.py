@@ -1,0 +1,9 @@
+"""Build the running tasks that make a guard refuse a drill."""
+
+from __future__ import annotations
+
+from blackstart.model.circumstances import RunningTask
+
+
+def task(kind: str, subject: str = "101") -> RunningTask:
+    return RunningTask(kind=kind, node="a2", subject=subject, user="root@pam")

@@ -1,0 +1,12 @@
+"""Set the memory of a cluster's nodes."""
+
+from __future__ import annotations
+
+from blackstart.model.circumstances import Capacity, Memory
+from blackstart.simulation.snapshot import GIB
+
+
+def memory(free_gib: int, **guests: int) -> Memory:
+    nodes = {"a1": Capacity(total=99 * GIB, used=0), "a2": Capacity(total=64 * GIB, used=0)}
+    nodes["a2"] = Capacity(total=64 * GIB, used=(64 - free_gib) * GIB)
+    return Memory(nodes=nodes, guests={f"vm:{sid[2:]}": gib * GIB for sid, gib in guests.items()})

@@ -1,0 +1,51 @@
+"""Build a NAS outage while clients have files open for writing."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from blackstart.model.facts import Observed
+from blackstart.model.open_writes import HostWrites, OpenFile, ShareMount
+from blackstart.model.strength import KEY, Strength
+from blackstart.safety.guard import Request
+from tests.support.sites.inventories import small_site
+from tests.unit.safety.guarding import at, planned, request_for, under
+
+SITE = small_site(
+    mounts={"vms": {"host": "a1", "path": "/mnt/vms", "server": "a2", "export": "/export/vms"}}
+)
+CLIENT, SERVER = (str(SITE.nodes[name].address) for name in ("a1", "a2"))
+HARD = ShareMount(
+    path="/mnt/vms", source="a2:/export/vms", protocol="nfs", address=SERVER, mode="hard"
+)
+SOFT = HARD.model_copy(update={"mode": "soft"})
+
+
+def outage(
+    drills: Path,
+    fault: str = "nas-stop",
+    strength: Strength | None = None,
+    **writes: Observed[HostWrites],
+) -> Request:
+    """Return the request for an outage of a2's shares, of 10 s by default."""
+    request = planned(
+        at(request_for(drills), inventory=SITE),
+        fault=fault,
+        target="a1" if fault == "nas-cut-off" else "a2",
+        blast_radius=("mount/vms",),
+        parameters={KEY: (strength or lasting(10)).model_dump()},
+    )
+    return under(request, writes=writes)
+
+
+def lasting(seconds: float, **values: Any) -> Strength:
+    return Strength(values={"duration": seconds, **values}, defaults={"duration": 20.0})
+
+
+def writing(mount: ShareMount, content: Any = "guest disk", **changes: str) -> HostWrites:
+    """Return a host on which one file is open for writing on ``mount``."""
+    mount = mount.model_copy(update=changes)
+    path = f"{mount.path}/disk.raw"
+    file = OpenFile(path=path, mount=mount, holder="kvm (pid 7)", content=content, inode=12)
+    return HostWrites(mounts=(mount,), files=(file,))

@@ -1,0 +1,164 @@
+"""A case that each guard refuses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+from blackstart.drivers.base import CommandResult
+from blackstart.errors import Unreachable
+from blackstart.faults.cold_start import cold_start
+from blackstart.faults.guest_reboot import reboot_guest
+from blackstart.model.circumstances import NewestFile, StorageHealth
+from blackstart.model.cluster import Cluster, Health, View
+from blackstart.monitors.model import Alert, Server, Snapshot
+from blackstart.safety import halt
+from blackstart.safety.guard import Request
+from blackstart.safety.journal import Journal
+from blackstart.simulation.drivers import SimulatedDeadMen, SimulatedPower
+from blackstart.simulation.snapshot import DAY_S, observed
+from blackstart.simulation.world import Lies, World
+from tests.support.guards.consent import without_consent
+from tests.support.guards.maintenance import task
+from tests.support.guards.network_path import machine, through
+from tests.support.guards.node_memory import memory
+from tests.support.guards.open_writes import SOFT, outage, writing
+from tests.support.guards.time_window import MORNING, asked_at
+from tests.support.sites.inventories import small_site
+from tests.support.sites.power_outage_site import Bench
+from tests.unit.clusters import building
+from tests.unit.safety.guarding import (
+    at,
+    cluster,
+    drifted,
+    managing,
+    request_for,
+    under,
+    unreverted,
+)
+
+Asked = Callable[[Path], Request]
+WITH_UPS = small_site(ups={"host": "a2", "name": "rack-ups"})
+PAIR = small_site(never_down={"names": {"any_of": ["dns/dns1"]}})
+
+
+class Left(SimulatedDeadMen):
+    """A dead-man of somebody else waits everywhere."""
+
+    def traces(self, host: str) -> tuple[str, ...]:
+        return ("old-drill",)
+
+
+class Dead(SimulatedPower):
+    """No controller answers."""
+
+    def state(self, host: str) -> Any:
+        raise Unreachable("connection refused")
+
+
+def halted(drills: Path, text: str | None = None) -> Request:
+    """A site whose drills somebody has stopped; ``text``: what is left of who that was."""
+    halt.halt(drills / "leases", "lab", "guests are coming")
+    if text is not None:
+        (written,) = (drills / "leases").iterdir()
+        written.write_text(text)
+    return request_for(drills)
+
+
+def dark(drills: Path) -> Request:
+    """A cold start of a site, one controller of which has no timer, and nobody attends."""
+    bench = Bench(drills, Lies(back_on_by={"a2": "command"}))
+    plan = cold_start("lab").plan(bench.site)
+    return Request(bench.site, bench.terms, plan, bench.site.facts())
+
+
+def of_a_guest(drills: Path, lies: Lies | None = None) -> Request:
+    """A reboot of one guest."""
+    return request_for(drills, lies=lies, fault=reboot_guest("box"))
+
+
+def told(**answers: Any) -> Asked:
+    return lambda drills: cluster(request_for(drills), **answers)
+
+
+def among(**circumstances: Any) -> Asked:
+    return lambda drills: under(request_for(drills), **circumstances)
+
+
+MOVES = managing("vm:101")
+
+
+def alone(drills: Path, *, passed: int = 2, damaged: int = 0, **begun: object) -> Request:
+    """A drill that nobody watches, after some that passed."""
+    request = request_for(drills)
+    for number in range(passed + damaged):
+        journal = Journal(drills / f"earlier-{number}", request.site.clock)
+        journal.write("drill.begin", **{"site": "lab", "scenario": "test", **begun})
+        journal.write("drill.end", verdict="pass")
+        journal.close()
+        if number >= passed:
+            journal.path.write_text("x\ny\n")
+    return replace(request, terms=replace(request.terms, unattended=True))
+
+
+def with_blocker(drills: Path) -> Request:
+    request = request_for(drills)
+    terms = replace(request.terms, blockers=lambda _: ["nginx is off"], refuse_blockers=True)
+    return replace(request, terms=terms)
+
+
+def clustered(reported: Cluster) -> Asked:
+    """Return a request in which every machine reports this cluster."""
+
+    def ask(drills: Path) -> Request:
+        request = request_for(drills)
+        reader = SimpleNamespace(
+            inventory=request.site.inventory,
+            machines=(),
+            read=lambda names: dict.fromkeys(names, View(clusters=(reported,))),
+        )
+        return at(request, cluster_views=reader)
+
+    return ask
+
+
+def monitored(**fields: Any) -> Asked:
+    snapshot = Snapshot(server=Server(kind="prometheus", entry="main"), at=0.0, **fields)
+    reader = SimpleNamespace(inventory=small_site(), servers=list, read=lambda _: [snapshot])
+    return lambda drills: at(request_for(drills), monitors=reader)
+
+
+DISK = Alert(id="1", name="Disk", since=0.0, machine="a1", is_firing=True, is_critical=True)
+REFUSED: Mapping[str, Asked] = {
+    "armed": lambda drills: request_for(drills, armed="home"),
+    "consent": lambda drills: request_for(drills, inventory=without_consent("power-cut")),
+    "not-halted": halted,
+    "practised": alone,
+    "nothing-open": unreverted,
+    "guest-identity": lambda drills: of_a_guest(drills, Lies(replaced={"box": 0.0})),
+    "healthy": lambda drills: request_for(
+        drills, spoil=lambda world: setattr(world.guests["box"], "up_at", None)
+    ),
+    "blockers": with_blocker,
+    "alerts": monitored(alerts=[DISK]),
+    "quorum": lambda drills: request_for(drills, lies=Lies(votes=2)),
+    "redundancy": clustered(building.cluster("a1", "a2", building.member("far", Health.UNHEALTHY))),
+    "survivor-memory": told(high_availability=MOVES, memory=observed(memory(3, vm101=4))),
+    "etc-pve-backup": among(backup=observed(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
+    "busy": told(running_tasks=observed((task("vzdump"),))),
+    "storage": among(arrays={"a2": observed(StorageHealth(damage=("md0",), seen=()))}),
+    "open-writes": lambda drills: outage(drills, a1=observed(writing(SOFT))),
+    "ha-fencing": told(high_availability=MOVES),
+    "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=observed("OB")),
+    "guest-locks": lambda drills: request_for(drills, lies=Lies(config={"lock": "backup"})),
+    "leftovers": lambda drills: at(request_for(drills), deadmen=Left(World(small_site()))),
+    "out-of-band": lambda drills: request_for(drills, lies=Lies(controller_state="off")),
+    "witness": dark,
+    "drift": lambda drills: drifted(request_for(drills), CommandResult(0, "gone@efi\n", "")),
+    "window": lambda drills: asked_at(drills, "2026-11-20T03:00:00+01:00", MORNING),
+    "own-path": among(**machine(routes=(through("10.0.0.11"),))),
+    "never-down": lambda drills: request_for(drills, inventory=PAIR),
+}

@@ -1,0 +1,25 @@
+"""Evaluate the guards at a given time of day."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from blackstart.safety.guard import Request
+from blackstart.simulation.world import World
+from tests.support.sites.inventories import small_site
+from tests.unit.safety.guarding import request_for
+
+MORNING = {"days": ["sat", "sun"], "opens": "02:00", "closes": "05:00", "timezone": "Europe/Berlin"}
+
+
+def wall(text: str) -> float:
+    return datetime.fromisoformat(text).timestamp()
+
+
+def asked_at(tmp_path: Path, text: str, declared: dict[str, Any]) -> Request:
+    def then(world: World) -> None:
+        world.clock.epoch = wall(text) - world.clock.now
+
+    return request_for(tmp_path, inventory=small_site(window=declared), spoil=then)

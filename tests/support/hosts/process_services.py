@@ -1,0 +1,16 @@
+"""Describe real processes as services for the agent's behaviour readers."""
+
+from types import SimpleNamespace
+
+from blackstart.hoststate.agent.disks import Disks
+from blackstart.hoststate.agent.processes import Process
+
+
+def services_of(excluded=(), **pids):
+    return SimpleNamespace(
+        owners={f"{name}.service": [Process(pid, 0, name, "", "")] for name, pid in pids.items()},
+        containers={},
+        container_of=lambda _: {},
+        disks=Disks({}, []),
+        request={"addresses": [], "exclude_paths": excluded, "paths": {}},
+    )

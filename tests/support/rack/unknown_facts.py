@@ -1,0 +1,15 @@
+"""Find the facts that a driver could not read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from blackstart.model.facts import Observed, Record
+
+
+def unknown(path: str, record: Record) -> Iterator[str]:
+    """Facts of a record that were not read, and why."""
+    for name in type(record).model_fields:
+        fact = getattr(record, name)
+        if isinstance(fact, Observed) and not fact.known:
+            yield f"{path}/{name}: {fact.error} ({fact.source})"

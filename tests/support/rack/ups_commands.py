@@ -1,0 +1,15 @@
+"""Send commands to the rack's UPS."""
+
+from __future__ import annotations
+
+from blackstart.model.practice_ups import Order, Traits
+
+
+def order(history, restore_after_s=3600, quiet_s=60, bound_s=3600, **traits):
+    return Order(
+        history=history,
+        traits=Traits(**traits),
+        quiet_s=quiet_s,
+        bound_s=bound_s,
+        restore_after_s=restore_after_s,
+    )

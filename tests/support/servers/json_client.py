@@ -1,0 +1,22 @@
+"""Build a JSON API client for a test server."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from blackstart.drivers.https import Bounds, JsonApi, Trust
+from tests.support.servers.tls_server import Server
+
+BOUNDS = Bounds(5, 5, 10)
+
+
+def asking(node: Server, ca: Path) -> JsonApi:
+    """A client that numbers its requests in their login."""
+    numbers = iter(range(100))
+    return JsonApi(
+        f"https://127.0.0.1:{node.port}/",
+        name="one",
+        declared="`{}:` of it",
+        headers=lambda: {"Authorization": f"No. {next(numbers)}"},
+        trust=Trust(ca),
+    )

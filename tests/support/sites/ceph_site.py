@@ -1,0 +1,9 @@
+"""Set the Ceph status of a recorded site."""
+
+from __future__ import annotations
+
+from tests.support.vendors.ceph_hosts import HOSTS, output
+
+
+def ceph(*arguments, **changes):
+    return {host: {"ceph": "\n".join(output(host, *arguments, **changes))} for host in HOSTS}

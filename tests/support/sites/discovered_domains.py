@@ -1,0 +1,44 @@
+"""Run discovery on a libvirt host with a fake virsh."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from blackstart.collect.host.survey import parse_survey
+from blackstart.discover.document import render_hosts_inventory
+from blackstart.discover.hosts import HostFound, Hosts
+from blackstart.drivers.sections import SectionOutput
+from blackstart.model.host_survey import Domains
+from blackstart.model.inventory import SshAccess
+from tests.support.sites.discovered_hosts import plain
+from tests.support.vendors.fake_virsh import ANSWERS, MAC, Host
+
+KVM, GUEST = "192.0.2.11", "192.0.2.61"
+LEASED = f"""\
+ Name       MAC address          Protocol     Address
+-------------------------------------------------------------------------------
+ vnet0      {MAC}    ipv4         192.168.122.62/24
+
+"""
+
+
+def found(name: str, address: str, **more: str) -> HostFound:
+    """A host that was read by ssh."""
+    said = {
+        key: SectionOutput(tuple(text.split("\n"))) for key, text in plain(name, address).items()
+    }
+    said |= {key: SectionOutput(tuple(text.split("\n"))) for key, text in more.items()}
+    return HostFound(name, address, SshAccess(user="root"), parse_survey(name, said))
+
+
+def text(domains: Domains, *others: HostFound) -> str:
+    """The inventory of a host with these guests."""
+    carrier = replace(found("kvm1", KVM, kinds="libvirt"), domains=domains)
+    return render_hosts_inventory(Hosts((carrier, *others)), "today")
+
+
+def virsh(root: Path, answers: Mapping[str, str] = {}) -> Host:
+    """A host whose virsh knows one domain, ``web``."""
+    return Host(root, {**ANSWERS, "domifaddr": LEASED, **answers})

@@ -1,0 +1,18 @@
+"""A simulated site whose NAS has no ssh login."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from blackstart.drivers.base import Site
+from blackstart.simulation.snapshot import SimulatedCircumstances, unavailable
+from blackstart.simulation.world import World
+from tests.support.sites.simulated import site_of
+
+
+def site(world: World) -> Site:
+    """What asks the NAS itself gets no answer."""
+    silent = {"nas1": unavailable("`ssh: none` in the inventory")}
+    return replace(
+        site_of(world), circumstances=SimulatedCircumstances(at_work=silent, arrays=silent)
+    )

@@ -1,0 +1,21 @@
+"""Calculate the power forecast of a site with unreachable hosts."""
+
+from __future__ import annotations
+
+from blackstart.model.cause import Cause
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed
+from blackstart.power.forecast import PowerForecast, calculate_power_forecast
+from blackstart.power.setup import build_power_setup
+
+
+def unreachable(cause: Cause) -> HostBootFacts:
+    fact = Observed(source=f"ssh {cause.name}", error="no login", because=cause)
+    return HostBootFacts(**{name: dict(fact) for name in HostBootFacts.model_fields})
+
+
+def calculate(document: dict, hosts: dict[str, HostBootFacts]) -> PowerForecast:
+    return calculate_power_forecast(
+        "home", build_power_setup(Inventory.model_validate(document), hosts, {})
+    )

@@ -1,0 +1,21 @@
+"""Host states and ``tolerate:`` entries for assessments."""
+
+from datetime import date
+
+from blackstart.hoststate.model import Listener, Ports
+from blackstart.model.inventory import Tolerance
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import unit, units
+
+TODAY, YESTERDAY = date(2030, 1, 2), date(2030, 1, 1)
+
+
+def entry(path, until=TODAY):
+    return Tolerance(path=path, reason="known", until=until)
+
+
+PORTS = Ports(listeners={f"{it}/tcp": Listener(program="a", unit="a.service") for it in (80, 81)})
+WELL = state(**units({"a.service": unit()}), ports=PORTS, sysctls={"vm/a": "1"})
+BROKEN = state(
+    **units({"a.service": unit("failed")}), ports=Ports(listeners={}), sysctls={"vm/a": "2"}
+)

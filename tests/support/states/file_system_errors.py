@@ -1,0 +1,32 @@
+"""Read the state of a file system with kernel errors."""
+
+from blackstart.drivers.sections import SectionOutput
+from blackstart.hoststate.model import Directory
+from blackstart.hoststate.storage.health import SECTION
+from blackstart.hoststate.subject import Output
+from blackstart.hoststate.subjects.mounts import MOUNTS
+from tests.unit.hoststate.states import state
+from tests.unit.hoststate.subjects.cases import boot, unit, units
+
+IMAGE = "/mnt/disks/my disk.raw"
+COMMON = ("clock 2000 100000", f"block loop0 7:0 - 0 {IMAGE}")
+CLEAN = "ext4 loop0 0"
+
+
+def errors(count=1, at=1531, policy="remount-ro", function="ext4_lookup", mount_ticks=6000):
+    """Return ext4's counters. The host booted at 1000."""
+    return f"ext4 loop0 {count} {at} {at} {function} {mount_ticks} errors={policy}"
+
+
+def read(*lines, kind="ext4", flags="rw", options="rw", path="/srv/ledger", boot_id="first"):
+    table = f"90 1 7:0 / {path} {flags} shared:1 - {kind} /dev/loop0 {options}"
+    output = Output(
+        {"mounts": SectionOutput((table,)), SECTION.name: SectionOutput((*COMMON, *lines))}
+    )
+    directory = Directory(owner="ledger.service", role="option", path=path, kind="directory")
+    return state(
+        **boot(boot_id),
+        **units({"srv-ledger.mount": unit(sub="mounted", file="generated")}),
+        mounts=MOUNTS.parse(output),
+        directories={"d": directory},
+    )

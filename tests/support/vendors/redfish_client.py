@@ -1,0 +1,15 @@
+"""Build a Redfish driver for the rack's management controller."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from blackstart.drivers.redfish import Controller, RedfishPower
+from blackstart.rack.redfish import USER
+
+PASSWORD = "correct-horse"
+
+
+def driver(url: str, secrets: Path, password: str = PASSWORD) -> RedfishPower:
+    """Our driver, for a host of the machine's name."""
+    return RedfishPower({"one": Controller(url, "one", USER, password, secrets / "ca.crt")})
