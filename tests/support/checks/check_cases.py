@@ -45,7 +45,7 @@ from tests.support.checks.storage_drifts import sdn, zfs
 from tests.support.invariants.drill_evidence import document, lost, seen
 from tests.support.invariants.drill_evidence import site as drilled
 from tests.support.paths import ROOT
-from tests.support.sites import graph_sites, power_sites
+from tests.support.sites import graph_sites, maas_site, power_sites
 from tests.support.sites import guest_addresses as addresses
 from tests.unit.clusters.building import cluster
 from tests.unit.clusters.building import member as cluster_member
@@ -258,18 +258,20 @@ HERE: Mapping[str, Sequence[Given]] = {
     ),
     "maas_shows_everything": (region(is_admin_key=seen(False)),),
     "maas_services_run": (
-        region(racks=seen((maas.rack("off"),))),
-        region(racks=seen((maas.rack("dead"),))),
+        region(racks=seen((maas_site.rack("off"),))),
+        region(racks=seen((maas_site.rack("dead"),))),
         region(racks=seen(())),
     ),
     "boot_images_are_whole": (
-        region(images=seen((maas.IMAGE.model_copy(update={"complete": False}),))),
+        region(images=seen((maas_site.IMAGE.model_copy(update={"complete": False}),))),
     ),
     "image_import_keeps_a_quiet_window": (region(auto_imports_images=seen(True)),),
     "declared_names_are_in_maas": (resolved_without_record(),),
     "subnets_do_not_overlap": (
         region(
-            subnets=seen((maas.LAN, maas.LAN.model_copy(update={"cidr": "192.0.2.128/25"}))),
+            subnets=seen(
+                (maas_site.LAN, maas_site.LAN.model_copy(update={"cidr": "192.0.2.128/25"}))
+            ),
         ),
     ),
     "dhcp_server_offers": (offered(),),

@@ -12,18 +12,18 @@ guest              keys of a guest's configuration as the API gives them; ``KEY:
 there              paths that are on its node
 storage.cfg        stores, each ``TYPE: NAME`` with its keys
 node mounts        SOURCE TARGET TYPE, as the site's snapshot sees them
-systemd, ip,       units, network cards and disks, a short line each (``tables.py``)
+systemd, ip,       units, network cards and disks, a short line each (``look_tables.py``)
 lsblk
 whole host         nothing of the healthy host is left (``blackstart look`` writes such files);
                    ``== NAME !`` has the error of a section that gave no answer, and
                    ``== file /PATH !`` is a file that the login cannot read
-libvirt.NAME       what a libvirt host says of its domains (``tests/support/checks/look_libvirt.py``)
-incus.NAME         what an Incus host says (``tests/support/checks/look_incus.py``)
-nut primary ...    a host with a UPS, and its site (``tests/support/checks/look_power.py``)
-due ...            packages that are due (``tests/support/checks/look_upgrades.py``)
+libvirt.NAME       what a libvirt host says of its domains (``look_libvirt.py``)
+incus.NAME         what an Incus host says (``look_incus.py``)
+nut primary ...    a host with a UPS, and its site (``look_power.py``)
+due ...            packages that are due (``look_upgrades.py``)
 directories        the directories that services use, each a ``Directory`` in JSON
 dhcpd.conf         for the reader of ISC dhcpd's configuration
-dhcp server        a DHCP server and its files (``tests/support/checks/look_dhcp.py``)
+dhcp server        a DHCP server and its files (``look_dhcp.py``)
 docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: its script. ``@`` is
                    a directory with compose.yaml and prod.env
 =================  ==========================================================================
@@ -235,7 +235,7 @@ esac""",
 
 
 def _in_full(parts: Parts, said: Mapping[str, SectionOutput]) -> Iterator[tuple[str, str]]:
-    """The parts, with short tables (``tables.py``) replaced by what a host says."""
+    """The parts, with short tables (``look_tables.py``) replaced by what a host says."""
     for title, text in parts.items():
         name, _, how = title.partition(" ")
         if name not in TABLES:

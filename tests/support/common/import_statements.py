@@ -1,4 +1,4 @@
-"""List the statements of a module for tests of its imports."""
+"""List the import statements of a module."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Send commands to the rack's UPS."""
+"""Build commands for the rack's UPS."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Set the Ceph status of a recorded site."""
+"""Build the Ceph output for each host of a recorded site."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Loads a site from a folder of answers, behind the drivers that real sites have.
 
 inventory.yaml     as its owner writes it
-HOST.look          what a host says (``tests/looks``), with its short tables (``tables.py`` there).
+HOST.look          what a host says (``tests/looks``), with its short tables (``look_tables.py``).
                    It begins with what it is; ``like: FILE`` takes another one of ``common`` first,
                    where ``@name`` and ``@address`` are the host's
 proxmox.yaml       answers of the Proxmox VE API by path, the data alone; ``*`` is any text, and

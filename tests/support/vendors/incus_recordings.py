@@ -1,7 +1,7 @@
 """A few instances on a genuine Incus, and its answers about them, replayed where it is missing.
 
-``python -m tests.support.vendors.incus_recordings`` asks a daemon on this computer and writes the file of its
-version.
+``python -m tests.support.vendors.incus_recordings`` queries the daemon on this computer,
+and writes the recording for its version.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """What a genuine virsh said, written down and told again where no daemon is installed.
 
-``python -m tests.support.vendors.libvirt_recordings`` asks the daemon of this computer and writes the file of
-its version.
+``python -m tests.support.vendors.libvirt_recordings`` queries the daemon on this computer,
+and writes the recording for its version.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Sites for tests of the output of ``verify``."""
+"""Findings of sample sites, for tests of the output of ``verify``."""
 
 from __future__ import annotations
 

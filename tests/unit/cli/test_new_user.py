@@ -14,6 +14,7 @@ import pytest
 
 from blackstart.runtime import location
 from tests import preloaded
+from tests.support.paths import ROOT
 from tests.support.sites import site_loader
 from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
@@ -102,7 +103,7 @@ def test_printed_commands_lead_a_new_user_from_an_empty_folder_to_a_drill(
         assert done.stdout.startswith("GO        reboot of nuc1 on lab"), done
         plan = person.next(done)
     (folder / "simulated_site.py").write_text(SIMULATED)
-    monkeypatch.setenv("PYTHONPATH", f"{folder}:{site_loader.HERE.parents[1]}")
+    monkeypatch.setenv("PYTHONPATH", f"{folder}:{ROOT}")
     monkeypatch.setenv("PYTEST_ADDOPTS", "-p simulated_site -p no:cacheprovider")
     refused = person.type(plan)
     assert refused.code == 3

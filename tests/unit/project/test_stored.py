@@ -161,9 +161,9 @@ def test_released_checks_and_scenarios_are_collected(version: str, tmp_path: Pat
 
 CONNECT = """
 from blackstart import wiring
-from tests.sites import loading
+from tests.support.sites import site_loader
 
-wiring.connect = lambda *_, **__: loading.connect(loading.HERE / {site!r})
+wiring.connect = lambda *_, **__: site_loader.connect(site_loader.HERE / {site!r})
 """
 
 

@@ -19,7 +19,7 @@ import pytest
 from blackstart.errors import BlackstartError
 from blackstart.reports.drill.allure_live import AllureObserver
 from blackstart.reports.drill.files import EvidenceFiles
-from tests.unit.reports import drill_directory as told
+from tests.support.reports import drill_directory as told
 
 class Unproven(BlackstartError):
     exit_code = 3

@@ -157,18 +157,19 @@ import sys, time
 from pathlib import Path
 from blackstart.twin.emulator import Emulator
 from blackstart.twin.machine import Machine
-from tests.unit.twin import parts, test_machine
+from tests.support.copies import twin_host
+from tests.unit.twin import test_machine
 
 def reach(stage, *pids):
     if stage == sys.argv[1]:
         print(streams.processes[0].pid, *pids, flush=True)
         time.sleep(600)
 
-streams = parts.LocalStreams()
-with parts.cache_of(Path(sys.argv[2]), streams) as cache:
-    parts.read(cache, 0, 512)
+streams = twin_host.LocalStreams()
+with twin_host.cache_of(Path(sys.argv[2]), streams) as cache:
+    twin_host.read(cache, 0, 512)
     reach("reading")
-    machine = Machine(parts.plan(Emulator((sys.argv[3],), (0, 0)), parts.host()), cache)
+    machine = Machine(twin_host.plan(Emulator((sys.argv[3],), (0, 0)), twin_host.host()), cache)
     execute = machine.execute
     machine.execute = lambda *a, **k: reach("starting", machine.process.pid) or execute(*a, **k)
     with machine:
