@@ -21,6 +21,8 @@ from blackstart.runtime.invocation import repeating_options
 from tests import preloaded, programs, reach, speed_patches, suites
 from tests.skips import Skips
 
+pytest.register_assert_rewrite("tests.support")
+
 programs.to_path()
 # As in an activated environment, where printed commands begin with the bare name.
 os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"

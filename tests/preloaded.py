@@ -167,6 +167,7 @@ def _import(modules: Iterable[str]) -> None:
     class Importer:
         @pytest.hookimpl(tryfirst=True)
         def pytest_cmdline_main(self) -> int:
+            pytest.register_assert_rewrite("tests.support")
             with warnings.catch_warnings():
                 warnings.simplefilter("error")
                 for module in modules:
