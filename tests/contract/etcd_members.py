@@ -14,9 +14,9 @@ import yaml
 from blackstart.clusters.kinds import etcd
 from blackstart.drivers import sections
 from blackstart.model.cluster import Cluster
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority
-from tests.unit.collect.local import LocalRunner, tool
 
 ADDRESSES = {"a": "127.0.0.11", "b": "127.0.0.12", "c": "127.0.0.13", "d": "127.0.0.14"}
 

@@ -20,8 +20,8 @@ from blackstart.model.address_rows import address_book
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import MaasFacts
+from tests.support.hosts.local_runner import LocalRunner
 from tests.support.paths import SHARED
-from tests.unit.collect.local import LocalRunner
 
 CAPTURES = SHARED / "contracts/maas/captures"
 pytestmark = pytest.mark.skipif(not CAPTURES.is_dir(), reason="the recorded answers are not here")

@@ -17,11 +17,11 @@ from blackstart.model.address_rows import address_book
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from tests.programs import needs
 from tests.support.common.privileges import need_namespaces
+from tests.support.drills.guard_inputs import answer, request_for
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 from tests.support.invariants.drill_evidence import put, seen
 from tests.support.invariants.virtual_addresses import UNPROVEN, held, moved
 from tests.support.vendors.fake_virsh import AGENT_SILENT, MAC, NO_AGENT, site
-from tests.unit.collect.local import LocalRunner, ScriptedRunner
-from tests.unit.safety.guarding import answer, request_for
 
 pytestmark = needs("ip", "ping")
 

@@ -17,7 +17,7 @@ from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.story import html_description, list_attachments
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.service_drills import drill, run_to_end
-from tests.unit.faults.scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 PLAN = FaultPlan("memory", "a1", Reversibility.REVERSIBLE, (), ())
 

@@ -13,7 +13,7 @@ from blackstart.simulation.world import World
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.hosts.fake_docker import EngineHost
-from tests.unit.services.stock_host import Host
+from tests.support.hosts.stock_host import Host
 
 
 @dataclass(frozen=True)

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from blackstart import reboot
+from tests.support.drills import guard_inputs
 from tests.support.sites.inventories import small_site
 from tests.support.sites.k3s_site import LOGIN, ON_NODES, k3s_facts
-from tests.unit.safety import guarding
 
 
 def blockers(before_reboot, broken, declared=tuple(ON_NODES)):
@@ -35,11 +35,11 @@ def test_a_failing_server_that_is_declared_by_address_blocks_its_own_node(before
 def test_a_drill_is_refused_while_another_etcd_member_is_down(tmp_path):
     servers = {"box": "10.0.0.102", "dns2": "10.0.0.103", "k1": "10.0.0.104"}
     inventory = small_site(k3s={"servers": [*servers], **LOGIN})
-    request = guarding.request_for(tmp_path, inventory=inventory, fault=reboot("a1"))
+    request = guard_inputs.request_for(tmp_path, inventory=inventory, fault=reboot("a1"))
 
     def refusals(broken):
         facts = request.facts.model_copy(update=k3s_facts(servers, broken))
-        return guarding.refusals(replace(request, facts=facts)).keys() - {"consent"}
+        return guard_inputs.refusals(replace(request, facts=facts)).keys() - {"consent"}
 
     assert not refusals(None)
     assert refusals(servers["k1"]) == {"redundancy"}

@@ -47,8 +47,8 @@ from tests.support.invariants.drill_evidence import site as drilled
 from tests.support.paths import ROOT
 from tests.support.sites import graph_sites, maas_site, power_sites
 from tests.support.sites import guest_addresses as addresses
-from tests.unit.clusters.building import cluster
-from tests.unit.clusters.building import member as cluster_member
+from tests.support.states.cluster_views import cluster
+from tests.support.states.cluster_views import member as cluster_member
 
 EVERY = checks_in(*(path.stem for path in sorted(CHECKS.glob("test_*.py"))))
 """Every check there is, by its name without ``test_``."""

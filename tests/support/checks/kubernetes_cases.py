@@ -5,8 +5,8 @@ from blackstart.hoststate.kubernetes.model import Edit
 from blackstart.hoststate.model import DatabaseServer, HostState
 from tests.support.checks.check_runner import checks_in
 from tests.support.checks.host_boots import but, well
-from tests.unit.hoststate.kubernetes.cluster import Cluster
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
+from tests.support.states.kubernetes_cluster import Cluster
 
 CHECKS = checks_in("test_kubernetes")
 OWNER = "container default/wiki/wiki"

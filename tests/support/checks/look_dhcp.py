@@ -16,8 +16,8 @@ from typing import Any
 from blackstart.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.drivers.base import CommandRunner
 from blackstart.model.dhcp_facts import DhcpFacts
+from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites import guest_addresses
-from tests.unit.collect.local import LocalRunner
 
 SERVER = "dhcp server"
 

@@ -69,9 +69,9 @@ from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.host_boots import answers, ask, checks, well
 from tests.support.checks.look_tables import TABLES, joined
 from tests.support.hosts.boot_script import asked
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.invariants.drill_evidence import seen, site
 from tests.support.paths import ROOT
-from tests.unit.collect.local import LocalRunner, tool
 
 CHECKS = ROOT / "checks"
 Parts = Mapping[str, str]

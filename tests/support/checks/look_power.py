@@ -28,7 +28,7 @@ from pathlib import Path
 from blackstart.collect.host.boot import SECTIONS
 from blackstart.drivers.sections import SectionOutput, run
 from tests.support.hosts.boot_script import move_access_checks
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 Parts = Mapping[str, str]
 HOOK = "/usr/lib/systemd/system-shutdown/nutshutdown"

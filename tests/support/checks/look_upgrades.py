@@ -20,8 +20,8 @@ from blackstart.drivers.sections import SectionOutput, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerContainer, DockerFacts
 from blackstart.upgrades.collect import SECTIONS, parse_pending_upgrade
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.invariants.drill_evidence import seen, site
-from tests.unit.collect.local import LocalRunner, tool
 
 HEALTHY = {
     "due": """\

@@ -14,9 +14,9 @@ from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
 from blackstart.simulation.world import World
 from tests.support.hosts.memory_output import kernel
+from tests.support.hosts.scripted_runner import Rule, Scripted
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-from tests.unit.faults.scripted import Rule, Scripted
 
 
 @dataclass

@@ -4,7 +4,7 @@ from itertools import chain, repeat
 
 from blackstart.errors import DriverError
 from blackstart.hoststate.model import Unit, Units
-from tests.unit.hoststate.states import page, state
+from tests.support.states.host_states import page, state
 
 
 class Host:

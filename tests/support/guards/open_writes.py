@@ -9,8 +9,8 @@ from blackstart.model.facts import Observed
 from blackstart.model.open_writes import HostWrites, OpenFile, ShareMount
 from blackstart.model.strength import KEY, Strength
 from blackstart.safety.guard import Request
+from tests.support.drills.guard_inputs import at, planned, request_for, under
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import at, planned, request_for, under
 
 SITE = small_site(
     mounts={"vms": {"host": "a1", "path": "/mnt/vms", "server": "a2", "export": "/export/vms"}}

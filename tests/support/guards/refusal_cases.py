@@ -21,16 +21,7 @@ from blackstart.safety.journal import Journal
 from blackstart.simulation.drivers import SimulatedDeadMen, SimulatedPower
 from blackstart.simulation.snapshot import DAY_S, observed
 from blackstart.simulation.world import Lies, World
-from tests.support.guards.consent import without_consent
-from tests.support.guards.maintenance import task
-from tests.support.guards.network_path import machine, through
-from tests.support.guards.node_memory import memory
-from tests.support.guards.open_writes import SOFT, outage, writing
-from tests.support.guards.time_window import MORNING, asked_at
-from tests.support.sites.inventories import small_site
-from tests.support.sites.power_outage_site import Bench
-from tests.unit.clusters import building
-from tests.unit.safety.guarding import (
+from tests.support.drills.guard_inputs import (
     at,
     cluster,
     drifted,
@@ -39,6 +30,15 @@ from tests.unit.safety.guarding import (
     under,
     unreverted,
 )
+from tests.support.guards.consent import without_consent
+from tests.support.guards.maintenance import task
+from tests.support.guards.network_path import machine, through
+from tests.support.guards.node_memory import memory
+from tests.support.guards.open_writes import SOFT, outage, writing
+from tests.support.guards.time_window import MORNING, asked_at
+from tests.support.sites.inventories import small_site
+from tests.support.sites.power_outage_site import Bench
+from tests.support.states import cluster_views
 
 Asked = Callable[[Path], Request]
 WITH_UPS = small_site(ups={"host": "a2", "name": "rack-ups"})
@@ -145,7 +145,9 @@ REFUSED: Mapping[str, Asked] = {
     "blockers": with_blocker,
     "alerts": monitored(alerts=[DISK]),
     "quorum": lambda drills: request_for(drills, lies=Lies(votes=2)),
-    "redundancy": clustered(building.cluster("a1", "a2", building.member("far", Health.UNHEALTHY))),
+    "redundancy": clustered(
+        cluster_views.cluster("a1", "a2", cluster_views.member("far", Health.UNHEALTHY))
+    ),
     "survivor-memory": told(high_availability=MOVES, memory=observed(memory(3, vm101=4))),
     "etc-pve-backup": among(backup=observed(NewestFile(path="./x.tar", age_s=9 * DAY_S))),
     "busy": told(running_tasks=observed((task("vzdump"),))),

@@ -8,8 +8,8 @@ from typing import Any
 
 from blackstart.safety.guard import Request
 from blackstart.simulation.world import World
+from tests.support.drills.guard_inputs import request_for
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import request_for
 
 MORNING = {"days": ["sat", "sun"], "opens": "02:00", "closes": "05:00", "timezone": "Europe/Berlin"}
 

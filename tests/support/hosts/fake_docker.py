@@ -11,8 +11,8 @@ from dataclasses import replace
 
 from blackstart.drivers.base import CommandResult
 from blackstart.safety.deadman import undo_script
-from tests.unit.faults.scripted import scripted
-from tests.unit.services.stock_host import Runner
+from tests.support.hosts.scripted_runner import scripted
+from tests.support.hosts.stock_host import Runner
 
 START = """
 for name; do :; done

@@ -11,7 +11,7 @@ from blackstart.hoststate.agent.containers import _describe
 from blackstart.hoststate.agent.processes import Process, Socket
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.answers import ANSWERS
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 HOST = "192.0.2.10"
 BRIDGE = {"IPAddress": "172.20.0.5", "Gateway": "172.20.0.1", "IPPrefixLen": 16}

@@ -8,8 +8,8 @@ from typing import Any, Literal
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.drivers.base import BackOn, CommandResult
 from blackstart.errors import Unreachable
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.sites import proxmox_site as well
-from tests.unit.collect.local import ScriptedRunner
 
 
 @dataclass

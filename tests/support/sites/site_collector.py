@@ -12,8 +12,8 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.time import SystemClock
 from blackstart.model.facts import CertificateFacts, GuestFacts, Observed, unknown_record
 from blackstart.model.inventory import Inventory
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.paths import ROOT
-from tests.unit.collect.local import ScriptedRunner
 
 INVENTORY = Inventory.model_validate(
     {

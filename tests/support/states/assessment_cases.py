@@ -4,8 +4,8 @@ from datetime import date
 
 from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.inventory import Tolerance
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 
 TODAY, YESTERDAY = date(2030, 1, 2), date(2030, 1, 1)
 

@@ -4,8 +4,8 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.behaviour.parse import parse_behaviour
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.subject import Output
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, unit, units
 
 NOW, DAY, MONTH = 10**7, 86400, 30 * 86400
 APP = "app.service"

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.cluster_states import survey_clusters, with_present_clusters
 from blackstart.hoststate.model import Interface, System, Unit, Units
-from tests.unit.clusters.building import FLOATING, INVENTORY
-from tests.unit.hoststate.states import state
+from tests.support.states.cluster_views import FLOATING, INVENTORY
+from tests.support.states.host_states import state
 
 
 def host(view, *, boot="first", units=(), failed=(), is_booting=False):

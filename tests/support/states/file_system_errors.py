@@ -5,8 +5,8 @@ from blackstart.hoststate.model import Directory
 from blackstart.hoststate.storage.health import SECTION
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, unit, units
 
 IMAGE = "/mnt/disks/my disk.raw"
 COMMON = ("clock 2000 100000", f"block loop0 7:0 - 0 {IMAGE}")

@@ -1,7 +1,7 @@
 """Healthy and broken states of guests."""
 
 from blackstart.hoststate.model import Ports
-from tests.unit.hoststate.states import LISTENER, nginx, state
+from tests.support.states.host_states import LISTENER, nginx, state
 
 SERVING = state(**nginx("active"), ports=Ports(listeners={"80/tcp": LISTENER}))
 BROKEN = state(**nginx("failed"), ports=Ports(listeners={}))

@@ -2,8 +2,8 @@
 
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.guests.model import Activity, Guest, Hypervisor
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot
 
 BIOS = {"agent": False, "frames": 0, "read_bytes": 512, "written_bytes": 0, "addresses": ()}
 PXE = BIOS | {"frames": 14, "read_bytes": 20_480}

@@ -8,7 +8,7 @@ from typing import Any
 
 from blackstart.drivers.base import CommandResult
 from blackstart.model.inventory import Inventory
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 UUID = "8f2c1111-2222-4333-8444-555566667777"
 MAC = "52:54:00:aa:bb:cc"

@@ -4,7 +4,7 @@
 the host's section prints for it.
 """
 
-from tests.unit.clusters.building import ADDRESSES
+from tests.support.states.cluster_views import ADDRESSES
 
 NAMESPACE = "longhorn-system"
 TIME = "2026-01-01T00:00:00Z"

@@ -10,9 +10,9 @@ from blackstart.verification import reboots
 from blackstart.verification.memory import HostMemory, Snapshot
 from blackstart.verification.previous_boot import Boot, PreviousBoot
 from blackstart.verification.reboots import HostObserver
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
 
 NOW, SECOND = datetime(2030, 1, 1, tzinfo=UTC), timedelta(seconds=1)
 BUDGET_S, STARTUP_S, UNATTENDED_S = 300, 40, 50

@@ -10,9 +10,9 @@ from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import Deficiency, Details
 from blackstart.verification.evidence import Evidence, apply_evidence
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE, finding
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
 
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 A, B, TWIN = "a.service", "b.service", "twin_runs_units"

@@ -26,6 +26,7 @@ from blackstart.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.probes.plan import probes_for
 from blackstart.probes.tcp import TcpProbe
 from tests.support.checks.check_runner import checks_in
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.invariants.drill_evidence import document, good, put, seen
 from tests.support.servers.fake_dns import Clock, Server
 from tests.support.servers.loopback import DnsServer
@@ -33,7 +34,6 @@ from tests.support.sites import graph_sites
 from tests.support.sites.discovered_guests import CARD, MAC, guest
 from tests.support.sites.guest_addresses import BOX, agreeing, config
 from tests.support.sites.guest_addresses import inventory as site
-from tests.unit.collect.local import ScriptedRunner
 
 HOME = """\
 site: home

@@ -8,7 +8,7 @@ from blackstart.hoststate.model import HostState
 from tests.support.checks import k3s_cases
 from tests.support.checks.check_runner import call
 from tests.support.checks.kubernetes_cases import CHECKS, RED, SETTING, given, node_state
-from tests.unit.hoststate.kubernetes.cluster import Cluster
+from tests.support.states.kubernetes_cluster import Cluster
 
 CLAIM = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
 MOUNTED = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}

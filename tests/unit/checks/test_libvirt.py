@@ -47,9 +47,9 @@ from tests.support.checks.proxmox_cases import (
     assert_red,
     assert_table_is_whole,
 )
+from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites.proxmox_site import readiness
 from tests.support.vendors.fake_virsh import ANSWERS, Host
-from tests.unit.collect.local import LocalRunner
 
 FILES = ("test_libvirt",)
 

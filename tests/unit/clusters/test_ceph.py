@@ -22,6 +22,10 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
+from tests.support.drills import guard_inputs
+from tests.support.hosts.local_runner import LocalRunner, tool
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, unit, units
 from tests.support.vendors.ceph_hosts import (
     HOSTS,
     NO_KEYRING,
@@ -30,10 +34,6 @@ from tests.support.vendors.ceph_hosts import (
     output,
     with_groups,
 )
-from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
-from tests.unit.safety import guarding
 
 FSID = "5b0c0000-0000-4000-8000-000000000001"
 INVENTORY = Inventory.model_validate(
@@ -261,14 +261,14 @@ class TestAfter:
 class TestStorageGuard:
     def answer(self, tmp_path, *arguments, **changes):
         """Ask the guard about a reboot of a1, while only a2 runs Ceph."""
-        request = guarding.request_for(tmp_path, fault=reboot("a1"))
+        request = guard_inputs.request_for(tmp_path, fault=reboot("a1"))
         views = {"a1": View(), "a2": view(output("pve1", *arguments, **changes))}
         reader = SimpleNamespace(
             inventory=request.site.inventory,
             machines=tuple(views),
             read=lambda names: {name: views[name] for name in names if name in views},
         )
-        return guarding.answer("storage", guarding.at(request, cluster_views=reader))
+        return guard_inputs.answer("storage", guard_inputs.at(request, cluster_views=reader))
 
     def test_degraded_ceph_refuses_a_drill_on_any_host(self, tmp_path):
         assert "Ceph osd.2 on pve3 is down" in self.answer(tmp_path, "degraded").refusal

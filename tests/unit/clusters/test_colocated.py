@@ -5,8 +5,7 @@ import pytest
 from blackstart.clusters.compare import compare_cluster
 from blackstart.clusters.merge import merge
 from blackstart.clusters.rules import is_damaged, rulings_for
-
-from .building import INVENTORY, recorded, view
+from tests.support.states.cluster_views import INVENTORY, recorded, view
 
 
 def clusters(kind, known=(), without=None):

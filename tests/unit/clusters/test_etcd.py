@@ -19,11 +19,10 @@ from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
 from tests.programs import needs
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.tls_server import Authority, serving
-from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.hoststate.states import state
-
-from .building import run_section
+from tests.support.states.cluster_views import run_section
+from tests.support.states.host_states import state
 
 NODES = {name: {"address": f"192.0.2.{n}", "role": "host"} for n, name in enumerate("abc", 11)}
 INVENTORY = Inventory.model_validate({"site": "lab", "domain": "lab.test", "nodes": NODES})

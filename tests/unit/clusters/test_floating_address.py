@@ -11,8 +11,15 @@ from blackstart.clusters.rules import MemberLossOutcome, find_cluster_problems, 
 from blackstart.drivers.sections import ShellFile
 from blackstart.model.cluster import View
 from blackstart.model.inventory import Inventory
-
-from .building import CONFIG, FLOATING, INVENTORY, SITE, keepalived, only_cluster, run_section
+from tests.support.states.cluster_views import (
+    CONFIG,
+    FLOATING,
+    INVENTORY,
+    SITE,
+    keepalived,
+    only_cluster,
+    run_section,
+)
 
 
 def damage(**views):

@@ -13,9 +13,8 @@ from blackstart.model.facts import SiteFacts
 from blackstart.model.observed import Observed
 from blackstart.verification.clusters import describe_clusters
 from checks import test_clusters as checks
-from tests.unit.hoststate.states import state
-
-from .building import INVENTORY, keepalived, read_view, run_section
+from tests.support.states.cluster_views import INVENTORY, keepalived, read_view, run_section
+from tests.support.states.host_states import state
 
 
 def check(**views):

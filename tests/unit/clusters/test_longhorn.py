@@ -17,9 +17,8 @@ from blackstart.hoststate.recovery import Status
 from blackstart.model.act import REBOOT
 from blackstart.safety.guards.redundancy import ClustersSurvive
 from tests.support.states.cluster_states import compare_site, host
+from tests.support.states.cluster_views import INVENTORY, only_cluster
 from tests.support.vendors.fake_kubectl import below, install
-
-from .building import INVENTORY, only_cluster
 
 RECORDED = Path(__file__).parent / "recorded/longhorn"
 PHOTOS = "Longhorn's volume home/photos"

@@ -4,8 +4,15 @@ import pytest
 
 from blackstart.clusters.merge import merge
 from blackstart.model.cluster import Health, Member, View
-
-from .building import ADDRESSES, INVENTORY, LEADER, cluster, keepalived, member, only_cluster
+from tests.support.states.cluster_views import (
+    ADDRESSES,
+    INVENTORY,
+    LEADER,
+    cluster,
+    keepalived,
+    member,
+    only_cluster,
+)
 
 OWN = Member(is_local=True, health=Health.HEALTHY)
 

@@ -5,8 +5,7 @@ import pytest
 from blackstart.clusters.merge import merge
 from blackstart.clusters.promotion import exclusive_roles, reason_not_to_start
 from blackstart.model.cluster import ExclusiveRole, View
-
-from .building import INVENTORY, keepalived, owned_by, recorded, view
+from tests.support.states.cluster_views import INVENTORY, keepalived, owned_by, recorded, view
 
 UNIT = "db.service"
 MANAGED = [

@@ -25,8 +25,8 @@ from blackstart.verification.outage import find_outages
 from tests.support.sites import site_loader
 from tests.support.states.behaviour_states import DAY, host, service
 from tests.support.states.hypervisor_states import container, node
+from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import finding
-from tests.unit.hoststate.subjects.cases import unit, units
 
 RECORDED = Path(__file__).parent / "recorded" / "proxmox"
 CONFIG = (RECORDED / "corosync.conf").read_text()

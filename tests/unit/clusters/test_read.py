@@ -14,8 +14,7 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Unreachable
 from blackstart.model.cluster import Health
 from blackstart.model.comparing import Comparing
-
-from .building import CONFIG, FLOATING, INVENTORY
+from tests.support.states.cluster_views import CONFIG, FLOATING, INVENTORY
 
 
 def output(*, holds):

@@ -19,10 +19,16 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import DatabaseServer
 from blackstart.model.cluster import HostClusters, View
 from blackstart.model.inventory import Inventory
-from tests.unit.collect.local import LocalRunner
-from tests.unit.hoststate.states import state
-
-from .building import read_view, recorded, redis_data, redis_with, run_section, view
+from tests.support.hosts.local_runner import LocalRunner
+from tests.support.states.cluster_views import (
+    read_view,
+    recorded,
+    redis_data,
+    redis_with,
+    run_section,
+    view,
+)
+from tests.support.states.host_states import state
 
 NODES = {name: {"address": f"192.0.2.{n}", "role": "host"} for n, name in enumerate("abc", 10)}
 INVENTORY = Inventory.model_validate({"site": "lab", "domain": "home.arpa", "nodes": NODES})

@@ -8,8 +8,7 @@ import pytest
 from blackstart.clusters import compare, merge, rules
 from blackstart.clusters.rules import MemberLossOutcome, rulings_for
 from blackstart.model.cluster import Blindspot, Defect, Health, StopAnswer
-
-from .building import LEADER, cluster, member
+from tests.support.states.cluster_views import LEADER, cluster, member
 
 DOWN, BEHIND, UNSEEN = Health.UNHEALTHY, Health.RECOVERING, Health.UNKNOWN
 

@@ -15,7 +15,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.read import TOKEN, StateReader
-from tests.unit.collect.local import tool
+from tests.support.hosts.local_runner import tool
 
 REBUILD = "[=>....]  recovery =  7.1% (69632000/976630464) finish=98.2min speed=153908K/sec"
 RESILVER = "resilver in progress since Sat Feb  1 13:37:15 2025\n\t96M resilvered, 5.05% done"

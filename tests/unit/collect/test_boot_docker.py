@@ -9,8 +9,7 @@ import pytest
 
 from blackstart.model.host_docker import Definition
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 # It reads what it is told to, and says which file that was.
 ENGINE = """\

@@ -15,8 +15,7 @@ import pytest
 
 from tests.support.checks.host_boots import ask, well
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 RELEASE = "6.1.0-28-amd64"
 NOISE = random.Random(0).randbytes(60_000)

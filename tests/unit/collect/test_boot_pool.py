@@ -3,8 +3,7 @@
 import pytest
 
 from tests.support.hosts.boot_script import told
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 OLD, NEW = "2.06-13+deb12u2", "2.12-1~bpo12+1"
 READS = "echo zfs"

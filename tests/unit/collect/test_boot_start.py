@@ -14,8 +14,7 @@ from blackstart.collect.host.boot import SECTIONS
 from blackstart.drivers.sections import run
 from blackstart.model.host_docker import DockerFacts, Starter
 from tests.support.hosts.boot_script import asked, told
-
-from .local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 ENGINE = """\
 case "$*" in

@@ -10,8 +10,7 @@ from blackstart.collect.host.storage import read_declared_arrays
 from blackstart.model.host_storage import Array, EncryptedDataset, Exports, Pool
 from blackstart.model.raid_status import read_arrays
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 
 def put(directory: Path, **files: str) -> Path:

@@ -13,8 +13,7 @@ from blackstart.model.host_by_hand import IscsiSession, ManualProcess
 from blackstart.model.host_podman import PodmanContainer
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 TARGET = "iqn.2005-10.test.lab:data"
 RESTART = "podman-restart.service"

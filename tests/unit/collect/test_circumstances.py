@@ -12,8 +12,7 @@ from blackstart.collect.circumstances import HostCircumstances
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut, Unreachable
 from tests.support.common.privileges import needs_own_root
-
-from .local import LocalRunner, ScriptedRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 
 HERE = HostCircumstances(LocalRunner())
 

@@ -13,8 +13,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut
 from blackstart.model.facts import ABSENT, Container
 from blackstart.model.inventory import ComposeProject
-
-from .local import LocalRunner, ScriptedRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 
 # It checks that it is asked as Docker wants to be: two ids, each an argument of its own.
 ENGINE = """\

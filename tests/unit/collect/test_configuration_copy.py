@@ -15,8 +15,7 @@ from blackstart.errors import Unreachable
 from blackstart.model.inventory import Backup
 from blackstart.model.observed import Observed
 from blackstart.model.readiness import PveConfigBackup
-
-from .local import LocalRunner, ScriptedRunner
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 
 GUEST = "name: box ä\nmemory: 512\nscsi0: local:101/a.raw\n\n[before]\nmemory: 64\n"
 STORES = "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver 192.0.2.20\n"

@@ -11,9 +11,8 @@ from blackstart.collect.dhcp import collect_isc_dhcpd
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.dhcp_facts import DhcpFacts
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 from tests.support.vendors.dhcpd_files import CONFIGURATION, LEASES
-
-from .local import LocalRunner, ScriptedRunner
 
 
 class Heard(LocalRunner):

@@ -13,8 +13,7 @@ from blackstart.collect.dhcp_servers import collect_dhcp_servers
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from tests.support.checks.look_dhcp import served, served_by
-
-from .local import LocalRunner, ScriptedRunner
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 
 POOL = "dhcp-range=192.0.2.100,192.0.2.150,12h"
 

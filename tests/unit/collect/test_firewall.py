@@ -13,8 +13,7 @@ from blackstart.collect.host.firewall import FIREWALL, read_firewalls
 from blackstart.drivers.sections import SectionOutput, run
 from tests.support.checks.host_boots import answers, ask, saying
 from tests.support.common.privileges import need_namespaces
-
-from .local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 CONNECTION = "192.0.2.1 50000 192.0.2.10 22"
 LOGIN, SMB = "this ssh login (tcp/22 from 192.0.2.1)", "tcp/445 (smbd)"

@@ -13,9 +13,8 @@ from tests.support.checks.check_cases import verdict
 from tests.support.checks.host_boots import ask, but, checks, saying
 from tests.support.checks.start_drifts import unlocked, with_ups
 from tests.support.hosts.boot_script import asked
+from tests.support.hosts.local_runner import tool
 from tests.support.invariants.drill_evidence import site
-
-from .local import tool
 
 FACT_OF_SECTION = {
     "driver_changes": "modprobe_changes_since_boot",

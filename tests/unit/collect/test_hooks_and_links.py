@@ -12,8 +12,7 @@ from tests.support.checks.host_boots import answers, ask
 from tests.support.checks.look_files import shown
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 
 def test_keys_of_daemons_and_of_netplan_stay_on_the_host() -> None:

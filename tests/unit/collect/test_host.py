@@ -23,8 +23,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import TimedOut, Unreachable
 from blackstart.model.mount_answer import MISSING
-
-from .local import LocalRunner, ScriptedRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 
 
 def test_this_machine_is_read() -> None:

@@ -23,10 +23,9 @@ from blackstart.model.subjects import AT_ONCE
 from tests.support.checks.host_boots import answers
 from tests.support.common.privileges import needs_own_root
 from tests.support.hosts.boot_script import asked
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.invariants.drill_evidence import document, site
 from tests.support.sites.site_loader import Runner as RecordedRunner
-
-from .local import LocalRunner, ScriptedRunner, tool
 
 SECRET = "$6$geheim"
 

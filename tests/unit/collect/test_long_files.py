@@ -10,8 +10,7 @@ import pytest
 from blackstart.collect.host.files import MOST_ROWS, SHELL_ROWS, files_section
 from blackstart.collect.host.subject import IncompleteFile, Subject, read_files
 from blackstart.drivers.sections import build_script
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 KEPT = (
     *(b"listen 80;", b"\t Listen\t443\r", b"bind", b"bind_address=::1", b"  interface: 0.0.0.0"),

@@ -14,8 +14,7 @@ from tests.support.checks.host_boots import ask, fstab, well
 from tests.support.common.files import write
 from tests.support.common.privileges import may_mount
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 
 def run(top, *sections, places):

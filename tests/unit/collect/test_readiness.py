@@ -11,10 +11,9 @@ from blackstart.collect.host.paths import collect_path_states
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, TimedOut
 from blackstart.model.proxmox_facts import unknown_proxmox_facts
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 from tests.support.sites import proxmox_site as well
 from tests.support.sites.readiness_collector import Controllers, collector
-
-from .local import LocalRunner, ScriptedRunner
 
 
 def test_everything_is_asked() -> None:

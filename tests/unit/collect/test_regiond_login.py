@@ -11,8 +11,7 @@ import pytest
 
 from blackstart.collect.host import checkers, unit_settings
 from blackstart.collect.host.checkers import parse_rejected_configs
-
-from .local import LocalRunner
+from tests.support.hosts.local_runner import LocalRunner
 
 UNIT = "maas-regiond.service"
 # The script imports these two modules of the host's Python.

@@ -15,8 +15,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import Unreachable
 from blackstart.runtime.redaction import LEFT_OUT, redact_config_lines
-
-from .local import LocalRunner, ScriptedRunner
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 
 PRIVATE = [
     "cipassword: hunter2",

@@ -17,8 +17,7 @@ from blackstart.drivers.sections import SectionOutput, run
 from blackstart.model.cause import needs_root_cause, no_systemd_cause
 from blackstart.model.host_boot import HostBootFacts
 from tests.support.checks.host_boots import answers
-
-from .local import LocalRunner
+from tests.support.hosts.local_runner import LocalRunner
 
 NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups "
 

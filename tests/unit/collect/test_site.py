@@ -24,6 +24,7 @@ from blackstart.model.facts import (
 )
 from blackstart.model.inventory import DhcpServer, Maas, NfsMount
 from blackstart.model.maas_facts import MaasFacts
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.sites.site_collector import (
     HEALTHY,
     INVENTORY,
@@ -32,8 +33,6 @@ from tests.support.sites.site_collector import (
     collector,
     healthy,
 )
-
-from .local import ScriptedRunner
 
 THERE = "/mnt/nas/vms"
 

@@ -10,9 +10,8 @@ from blackstart.collect.host import ssh_login
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import ShellFile, run, shell_section
 from tests.support.common.privileges import need_namespaces
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.sshd import SSHD
-
-from .local import LocalRunner, tool
 
 CONNECTION = {"SSH_CONNECTION": "192.0.2.1 50000 192.0.2.10 22", "SUDO_USER": ""}
 

@@ -17,9 +17,8 @@ from blackstart.power.unknowns import PossibleSetups
 from blackstart.upgrades import collect as due
 from tests.support.checks import look_upgrades as healthy
 from tests.support.checks.host_boots import answers, well
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.invariants.drill_evidence import site
-
-from .local import ScriptedRunner
 
 LATE, STALLS = 124, None
 """The exit status of timeout(1); and a section during which the whole script times out."""

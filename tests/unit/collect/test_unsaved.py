@@ -11,8 +11,7 @@ from blackstart.collect.host.wireguard import WIREGUARD
 from tests.support.checks.host_boots import ask
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
-
-from .local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 KEY, SECRET = "Ph/ne+00" + "A" * 35 + "=", "s3cr3t" * 7 + "A="
 QUICK = "etc/wireguard/wg0.conf"

@@ -13,8 +13,7 @@ from blackstart.model.host_by_hand import SETTINGS, UnsavedSetting
 from tests.support.checks.host_boots import ask, saying
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked
-
-from .local import tool
+from tests.support.hosts.local_runner import tool
 
 
 def unwritten(top: Path, **files: str) -> tuple[UnsavedSetting, ...]:

@@ -29,9 +29,8 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Section, SectionOutput, run, run_section
 from blackstart.errors import Unreachable
 from blackstart.model.circumstances import WorkKind
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.sites.site_loader import Runner
-
-from .local import LocalRunner, ScriptedRunner, tool
 
 NOTHING = {"arrays": (), "pools": (), **dict.fromkeys(("lvm", "zfs", "btrfs"), (ABSENT,))}
 IDLE = {**NOTHING, "programs": (), "packages": (), "snaps": ()}

@@ -9,8 +9,8 @@ from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import SshAccess
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.sites.discovered_hosts import plain
-from tests.unit.collect.local import LocalRunner, tool
 
 MOUNTED = """\
 /dev/sda1 / ext4 rw 0 0

@@ -17,11 +17,11 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege
 from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.reach import Reach, State
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers import sshd as server
 from tests.support.servers.sshd import free_port
 from tests.support.sites.doctor_site import MAC, contacts, declared, only
 from tests.support.vendors.fake_virsh import Host
-from tests.unit.collect.local import LocalRunner, tool
 
 ME = pwd.getpwuid(os.getuid()).pw_name
 

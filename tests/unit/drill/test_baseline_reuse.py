@@ -22,7 +22,7 @@ from tests.support.drills.state_reader import Host
 from tests.support.invariants.drill_evidence import good
 from tests.support.sites.inventories import small_site
 from tests.support.states.comparison_context import SITE
-from tests.unit.hoststate.states import page, state
+from tests.support.states.host_states import page, state
 
 LOG = SimpleNamespace(save=lambda *_: None, note=print)
 

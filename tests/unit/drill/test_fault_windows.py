@@ -13,8 +13,8 @@ from blackstart.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
 from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE, TODAY
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 
 BEGAN_AT, FAILED_AT, ENDED_AT = 10, 40.5, 130
 CONTAINERS_DELAY_S = 7

@@ -12,8 +12,8 @@ from blackstart.hoststate.model import (
     Unit,
     Units,
 )
-from tests.unit.clusters.building import FLOATING, INVENTORY, keepalived, only_cluster
-from tests.unit.hoststate.states import state
+from tests.support.states.cluster_views import FLOATING, INVENTORY, keepalived, only_cluster
+from tests.support.states.host_states import state
 
 UNIT = "nginx.service"
 

@@ -13,7 +13,7 @@ from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.file_system_errors import CLEAN, errors
 from tests.support.states.file_system_errors import read as read_mounts
-from tests.unit.hoststate.states import page, state
+from tests.support.states.host_states import page, state
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_network import InterfaceConfig, Nic
 from blackstart.model.host_storage import FreeSpace
 from blackstart.model.observed import Observed, unknown_record
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 
 def facts(**known):

@@ -9,7 +9,7 @@ from blackstart.drivers.time import SystemClock
 from blackstart.model.samples import Sample, Series
 from blackstart.model.service_outages import HostOutages, ServiceOutage
 from tests.support.invariants.drill_evidence import site
-from tests.unit.hoststate.kubernetes.cluster import Cluster
+from tests.support.states.kubernetes_cluster import Cluster
 
 WIKI = "container default/wiki/wiki"
 

@@ -16,7 +16,7 @@ from blackstart.probes.base import NotAsked
 from blackstart.probes.dns import ResolverProbe
 from tests.support.servers.loopback import LOOPBACK, DnsServer
 from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, two_nodes, with_pihole
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 ZONE = {"a1.lab.test": ["192.0.2.11"]}
 DECLARED = {

@@ -18,6 +18,7 @@ from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_network import nic_macs
 from blackstart.model.guest_volumes import volumes_opened_at_start
 from blackstart.model.undo import StartGuest
+from tests.support.hosts.scripted_runner import scripted
 from tests.support.vendors.fake_virsh import (
     AGENT_SILENT,
     ANSWERS,
@@ -29,8 +30,6 @@ from tests.support.vendors.fake_virsh import (
     Host,
     site,
 )
-
-from ..faults.scripted import scripted
 
 ODD = "8f2c1111-2222-4333-8444-555566667778"
 CONTAINER = """\

@@ -7,8 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from blackstart.drivers.base import CommandResult
-
-from .scripted import Rule
+from tests.support.hosts.scripted_runner import Rule
 
 CREATED = datetime(2026, 11, 1, 10, tzinfo=UTC).timestamp()
 STARTED = CREATED + 30 * 86400

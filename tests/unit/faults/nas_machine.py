@@ -10,7 +10,7 @@ from pathlib import Path
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 VMS = "/export/vms  10.0.0.0/24(sync,wdelay,hide,no_subtree_check,fsid=1,sec=sys,rw)"
 MEDIA = "/export/media  *(sync,wdelay,hide,no_subtree_check,fsid=2,sec=sys,ro,root_squash)"

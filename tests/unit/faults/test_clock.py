@@ -21,8 +21,7 @@ from blackstart.faults.clock import (
 from blackstart.model.changes import StopUnit
 from blackstart.model.undo import StartUnit
 from tests.support.common.privileges import need_namespaces
-
-from .scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 DATE = """#!/bin/sh
 off=$(cat "$STATE")

@@ -6,8 +6,7 @@ import pytest
 
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults.cpu_load import load_cpu
-
-from .scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 
 def usage(busy: int, before: object, after: object) -> str:

@@ -10,10 +10,9 @@ import pytest
 from blackstart.errors import Rejected
 from blackstart.faults.disk import FILL, FillDisk, RemoveFill, fill_disk, kubelet_command
 from blackstart.simulation.world import World
+from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-
-from .scripted import scripted
 
 MIB = 8
 

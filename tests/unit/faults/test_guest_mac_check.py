@@ -13,8 +13,7 @@ from blackstart.faults.steps import read_undo
 from blackstart.model.changes import StopGuest
 from blackstart.model.guest_tools import HYPERVISORS
 from blackstart.model.undo import StartGuest
-
-from .scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 RUNNING_GUESTS = HYPERVISORS["proxmox"].running
 MAC = "bc:24:11:00:00:01"

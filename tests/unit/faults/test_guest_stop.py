@@ -13,9 +13,9 @@ from blackstart.faults.guest_stop import GuestStop, stop_guest, wipe_command
 from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.undo import ENGINE_RUNS, Redeploy, StartGuest
+from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 
 from .docker_host import engine
-from .scripted import Rule, Scripted, scripted
 
 UP = "up --detach db web"
 MAC = "bc:24:11:00:00:02"

@@ -14,8 +14,7 @@ from blackstart.model.deadman import DeadMan
 from blackstart.model.undo import StartGuest
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import kernel, oom
-
-from .scripted import Rule
+from tests.support.hosts.scripted_runner import Rule
 
 IMAGE = "ubuntu/noble amd64"
 AWAY = Unreachable("MAAS: Connection refused")

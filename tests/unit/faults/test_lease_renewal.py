@@ -26,11 +26,10 @@ from blackstart.faults.lease_renewal import (
 from blackstart.faults.registry import reverter_of
 from blackstart.model.facts import GuestFacts, Observed
 from blackstart.simulation.world import World
+from tests.support.hosts.scripted_runner import Rule, Scripted
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-
-from .scripted import Rule, Scripted
 
 MAC, HOME, AWAY = "bc:24:11:00:00:02", "10.0.0.102", "10.0.0.222"
 CLIENT = "systemd-networkd.service"

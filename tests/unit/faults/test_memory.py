@@ -21,8 +21,7 @@ from blackstart.faults.memory_readings import KILLERS
 from blackstart.model.undo import EndOwnUnit, StartGuest
 from tests.support.common.privileges import refused
 from tests.support.hosts.memory_output import BOOT, MEMINFO, kernel, oom
-
-from .scripted import Answer, Rule, scripted
+from tests.support.hosts.scripted_runner import Answer, Rule, scripted
 
 
 def rules(**changes: Rule) -> dict[str, Rule]:

@@ -24,9 +24,9 @@ from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
 from blackstart.model.mount_answer import MountAnswer, MountState
 from blackstart.simulation.world import World
+from tests.support.hosts.local_runner import tool
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-from tests.unit.collect.local import tool
 
 from .nas_machine import MEDIA, MEDIA_V6, OTHER, VMS, NasMachine
 

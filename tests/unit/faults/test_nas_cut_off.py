@@ -18,10 +18,9 @@ from blackstart.loader.inventory import parse
 from blackstart.simulation.world import Lies, World
 from tests.support.drills.fault_families import CASES, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.nas_without_ssh import site as without_login
 from tests.support.sites.simulated import site_of
-
-from .scripted import scripted
 
 MEDIA = "/mnt/media nas1:/srv/media nfs4 rw,vers=4.2,hard,clientaddr=10.9.0.12,addr=10.9.0.13"
 

@@ -9,9 +9,9 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.nas_servers import smb_stop_steps
 from blackstart.simulation.world import World
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-from tests.unit.collect.local import LocalRunner, tool
 
 SYSTEMCTL = """\
 shift 2

@@ -13,9 +13,8 @@ from blackstart.faults.oom_kill import OomKill, ResetOomScore
 from blackstart.faults.oom_restart import RestartKilled
 from blackstart.faults.registry import changes_of
 from blackstart.model.service_target import ServiceTarget
-
-from .fake_proc import CONTAINER, UPTIME_S, FakeHost
-from .scripted import scripted
+from tests.support.hosts.fake_proc import CONTAINER, UPTIME_S, FakeHost
+from tests.support.hosts.scripted_runner import scripted
 
 UNIT = OomKill(ServiceTarget("a1", "web.service", "unit"), within_s=0.1)
 PICS = OomKill(ServiceTarget("a1", "pics", "container"), within_s=0.1)

@@ -10,9 +10,8 @@ import pytest
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults.packet_loss import lose_packets
 from blackstart.faults.registry import changes_of
+from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site
-
-from .scripted import scripted
 
 ADDRESS = {"addr_info": [{"local": str(small_site().nodes["a1"].address)}]}
 NETEM = """\

@@ -18,8 +18,7 @@ from blackstart.faults.oom_restart import RestartKilled
 from blackstart.faults.oom_victims import RUNNING, StartKilled, read_workloads, victim_of
 from blackstart.model.deadman import DeadMan
 from blackstart.model.undo import Redeploy
-
-from .scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 PROJECT = Redeploy(
     guest="a1", directory="/srv/pics", services=("web",), files=("/srv/pics/compose.yaml",)

@@ -19,6 +19,7 @@ from blackstart.faults.redeploying import (
 )
 from blackstart.faults.steps import read_undo
 from blackstart.model.undo import Redeploy
+from tests.support.hosts.scripted_runner import Rule, scripted
 from tests.support.sites.inventories import small_site
 
 from .docker_host import (
@@ -33,7 +34,6 @@ from .docker_host import (
     volume,
     written,
 )
-from .scripted import Rule, scripted
 
 DECLARED = small_site().compose["web"]
 DAY_S = 86400.0

@@ -21,7 +21,7 @@ from blackstart.faults.restore.status import reset_attempts
 from blackstart.faults.restore.stopped import suspend_restart_policies
 from blackstart.model.cluster import Cluster, Health, Member, Resource, View
 from tests.support.hosts.fake_docker import EngineHost
-from tests.unit.services.stock_host import Host
+from tests.support.hosts.stock_host import Host
 
 DOCKER = ServiceTarget("box", "docker", "unit")
 WEB = ServiceTarget("box", "web", "container")

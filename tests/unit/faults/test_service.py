@@ -19,8 +19,7 @@ from blackstart.model.service_units import (
 )
 from blackstart.model.undo import StartUnit
 from blackstart.simulation.lines import parse_unit_state_query
-
-from .scripted import Rule, Scripted, scripted
+from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 
 REGION = ("named", "maas-apiserver", "maas-regiond")
 RACK = ("maas-dhcpd", "maas-agent", "maas-rackd")

@@ -13,8 +13,7 @@ from blackstart.faults.unit_hold import ReleaseUnit
 from blackstart.faults.units import find_dependent_units
 from blackstart.model.service_units import DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.model.undo import StartUnit
-
-from .scripted import Answer, Rule, scripted
+from tests.support.hosts.scripted_runner import Answer, Rule, scripted
 
 PEBBLE, DHCPD, NAMED = MAAS_UNITS[0], "maas-dhcpd.service", DNS_SERVER_UNITS[0]
 

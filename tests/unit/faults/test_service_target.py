@@ -17,10 +17,9 @@ from blackstart.faults.unit_hold import LIST_EDITED_UNITS
 from blackstart.faults.unit_steps import kill_command
 from blackstart.model.deadman import RUN
 from blackstart.simulation.world import World
+from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
-
-from .scripted import scripted
 
 WIKI = ServiceTarget("box", "wiki", "container")
 

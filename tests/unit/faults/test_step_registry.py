@@ -15,8 +15,7 @@ from blackstart.faults.steps import example_steps, step_classes_by_kind
 from blackstart.model.deadman import DeadMan
 from blackstart.model.steps import Change, Step, Undo
 from blackstart.simulation.lines import recognise_step
-
-from .scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 RELEASED_UNDO = [
     {"kind": "start-unit", "unit": "nfs-server.service"},

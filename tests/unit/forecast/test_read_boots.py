@@ -26,8 +26,8 @@ from blackstart.forecast.read_boots import (
     STOPPED,
     STOPPING,
 )
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.hosts.past_boots import observed, read
-from tests.unit.collect.local import ScriptedRunner
 
 DAY = 1_790_000_000.0
 HOUR = 3600.0

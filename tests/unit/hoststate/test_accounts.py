@@ -7,7 +7,7 @@ import pytest
 from blackstart.hoststate.agent import accounts
 from blackstart.hoststate.agent.accounts import Credentials
 from blackstart.hoststate.agent.walk import count_files
-from tests.unit.hoststate.subjects.cases import case, lost, table, warning
+from tests.support.states.subject_cases import case, lost, table, warning
 
 
 def test_admins_are_the_members_of_sudo_wheel_and_admin(tmp_path, monkeypatch):

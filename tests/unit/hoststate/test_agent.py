@@ -24,7 +24,7 @@ from blackstart.hoststate.model import Exchange, Question, ServiceReply
 from blackstart.hoststate.outside import Outside
 from blackstart.linux.mounts import parse_mountinfo
 from tests.support.servers.agent_targets import questions, server
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 __all__ = ["server"]  # fixtures
 

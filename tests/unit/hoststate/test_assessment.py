@@ -17,8 +17,8 @@ from blackstart.model.observed import unknown_fact
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.assessment_cases import BROKEN, PORTS, TODAY, WELL, YESTERDAY, entry
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, engines, unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, engines, unit, units
 
 FAILS, LACKS = unknown_fact("test", "exit 1"), unknown_fact("test", f"{UNAVAILABLE}no Python")
 

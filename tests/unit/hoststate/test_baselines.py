@@ -6,7 +6,7 @@ from blackstart.hoststate.baselines import renew_baseline
 from blackstart.hoststate.compare import compare
 from blackstart.model.observed import Observed
 from tests.support.states.behaviour_states import APP, connected, holding, host, service
-from tests.unit.hoststate.states import answer, page
+from tests.support.states.host_states import answer, page
 
 
 def app(boot_id="first", parts=(), **fields):

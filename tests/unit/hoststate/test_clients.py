@@ -23,7 +23,7 @@ from tests.support.servers.agent_targets import (
     questions,
     server,  # noqa: F401
 )
-from tests.unit.hoststate.states import page, rules, state
+from tests.support.states.host_states import page, rules, state
 
 LAN = "192.0.2.10"
 

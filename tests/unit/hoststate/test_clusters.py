@@ -10,7 +10,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.reports.questions import Measurements
 from blackstart.upgrades.comparison import comparison_findings
 from tests.support.states.cluster_states import compare_site, host
-from tests.unit.clusters.building import FLOATING, cluster, keepalived, member
+from tests.support.states.cluster_views import FLOATING, cluster, keepalived, member
 
 DOWN = Health.UNHEALTHY
 

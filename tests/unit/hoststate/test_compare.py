@@ -16,7 +16,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.observed import unknown_fact
 from blackstart.model.verdict import Verdict
 from tests.support.states.comparison_context import SITE, TODAY
-from tests.unit.hoststate.states import (
+from tests.support.states.host_states import (
     address,
     answer,
     database,

@@ -10,7 +10,7 @@ from blackstart.hoststate.agent import crontabs, deferred
 from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import DeferredJob
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 JOB = "0 3 * * * root /bin/sh\n"
 

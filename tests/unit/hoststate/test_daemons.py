@@ -15,7 +15,7 @@ from blackstart.hoststate.agent.databases import _read_redis
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import DaemonItem, System
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 STATISTICS = b"# pxname,svname,status\nweb,a,UP\nweb,BACKEND,UP\nredis,BACKEND,DOWN\n\n"
 

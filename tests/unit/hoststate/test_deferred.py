@@ -10,8 +10,8 @@ from blackstart.hoststate.model import DeferredJob, Mount, Unit, Units
 from blackstart.hoststate.subjects.units import _Clock, _parse_unit
 from blackstart.linux.mounts import Mount as MountedAt
 from blackstart.linux.systemd import parse_properties
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import case, lost, table, warning
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import case, lost, table, warning
 
 AWAKE = Disks({}, [])
 

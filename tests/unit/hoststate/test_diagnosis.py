@@ -27,9 +27,9 @@ from blackstart.hoststate.recovery import Policy
 from blackstart.hoststate.waiting import HostWait
 from blackstart.model.fixes import is_repair
 from tests.support.states.behaviour_states import APP, host, service
+from tests.support.states.host_states import address, database, page, rules
+from tests.support.states.subject_cases import engines, unit, units
 from tests.support.verify.scripted_host import VirtualTime
-from tests.unit.hoststate.states import address, database, page, rules
-from tests.unit.hoststate.subjects.cases import engines, unit, units
 
 FAILED = unit("failed", "failed")
 COMPOSE = """services:

@@ -12,9 +12,9 @@ from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Exchange, Question
 from blackstart.hoststate.subjects.answers import parse_answer
 from tests.support.servers.tls_server import Authority
+from tests.support.states.host_states import state
 from tests.unit.hoststate import greeting_server as recorded
 from tests.unit.hoststate.greeting_server import HANDSHAKE, replay
-from tests.unit.hoststate.states import state
 
 HEALTHY = [
     ("smtp", recorded.POSTFIX, []),

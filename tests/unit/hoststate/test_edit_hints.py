@@ -6,8 +6,8 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.previous_boot import EDIT_TIMES, EDITED
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, unit, units
 
 CONFIG, UNIT_FILE = "/etc/app/app conf", "/etc/systemd/system/app.service"
 

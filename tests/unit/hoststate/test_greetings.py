@@ -11,7 +11,7 @@ from blackstart.hoststate.agent.protocols import Direct
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.outside import Outside
 from tests.support.hosts.fake_processes import BRIDGE, HOST, Program, read_host
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 MASTER_CF = """\
 smtp       inet  n  -  y  -  1  postscreen

@@ -23,7 +23,7 @@ from blackstart.hoststate.subjects.containers import CONTAINERS
 from blackstart.hoststate.subjects.units import USER_UNITS
 from blackstart.model.observed import Observed
 from tests.support.states.behaviour_states import judge, listening
-from tests.unit.hoststate.states import page, rules, state
+from tests.support.states.host_states import page, rules, state
 
 
 def losses(before, after):

@@ -12,7 +12,7 @@ from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Directory
 from blackstart.linux.mounts import parse_mountinfo
-from tests.unit.hoststate.states import state, volume
+from tests.support.states.host_states import state, volume
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from blackstart.hoststate.agent.protocols import Direct
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import Listener, Ports, Unit, Units
 from tests.support.hosts.fake_processes import HOST, Program, read_host
-from tests.unit.hoststate.states import database, page, state
+from tests.support.states.host_states import database, page, state
 
 RESOLVED = Program("systemd-resolved", "127.0.0.53:53/udp")
 COREDNS = Program("coredns", f"127.0.0.1:53/udp {HOST}:53/udp")

@@ -10,9 +10,9 @@ from blackstart.drivers import sections
 from blackstart.hoststate import logs
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Container
-from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.hosts.local_runner import LocalRunner, tool
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 
 
 @pytest.mark.parametrize("is_active", [True, False])

@@ -29,7 +29,7 @@ from tests.support.copies.scripted_twin import (
     run,  # noqa: F401
 )
 from tests.support.copies.twin_states import SITE, snapshot
-from tests.unit.clusters.building import LEADER, cluster, member
+from tests.support.states.cluster_views import LEADER, cluster, member
 
 BOOTED, TODAY, BUDGET_S = datetime(2030, 1, 1, tzinfo=UTC), date(2030, 1, 1), 180
 LIMITS = {"hold": "60s", "settle": "60s"}

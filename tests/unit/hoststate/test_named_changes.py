@@ -6,7 +6,7 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.fault_window import FaultWindow
 from blackstart.hoststate.model import Container
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 DRILL, MAINTENANCE = Rules(fault=FaultWindow(0, 1)), Rules(allows_stops=True)
 

@@ -10,8 +10,8 @@ from blackstart.hoststate.changes import Problem
 from blackstart.hoststate.guests.model import Activity, Guest, Hypervisor
 from blackstart.hoststate.model import EngineContainer, Units
 from blackstart.hoststate.outages import Reading, time_boot, time_fault
+from tests.support.states.host_states import state
 from tests.support.states.outage_states import BEFORE, FAULT_AT, READ_S, host
-from tests.unit.hoststate.states import state
 
 WITH_CONTAINER = host(0, -500, boot="old", container={"age_s": 500, "health": "healthy"})
 STARTING = {"status": 502, "active": "activating", "sub": "start-pre"}

@@ -13,7 +13,7 @@ from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.mounts import MOUNTS as MOUNTS_SUBJECT
 from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
 from blackstart.model.mounting import DISK
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 ZPOOL = """#!/bin/sh
 printf '  pool: cache\nconfig:\n\n\tcache ONLINE\n\t  /dev/disk1 ONLINE\n\n'

@@ -5,7 +5,7 @@ import pytest
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Firewall, Listener, Mount, Ports
 from tests.support.states.behaviour_states import APP, host, service
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.subject_cases import unit, units
 
 HOUR = 3600
 AS_ROOT = {"accounts": {"root": {}}}

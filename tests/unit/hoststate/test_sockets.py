@@ -15,7 +15,7 @@ from blackstart.hoststate.agent.disks import Disks
 from blackstart.hoststate.agent.processes import Process
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Packages, UnixSocket
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 
 def open_to(*clients, **more):

@@ -6,8 +6,8 @@ from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.fault_window import FaultWindow
 from tests.support.states.behaviour_states import outcome
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 
 TIMER = {"backup.timer": unit(sub="waiting", triggers=("backup.service",))}
 

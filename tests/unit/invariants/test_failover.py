@@ -6,7 +6,7 @@ from blackstart.clusters.rules import MemberLossOutcome
 from blackstart.invariants.failover import Failover, Service, Sighting, judge_failover
 from blackstart.model.cluster import Health
 from blackstart.model.samples import Sample, Series
-from tests.unit.clusters.building import cluster, keepalived, member, only_cluster
+from tests.support.states.cluster_views import cluster, keepalived, member, only_cluster
 
 BEFORE = only_cluster(a=keepalived("MASTER"), b=keepalived())
 WAITING, TAKEN = (only_cluster([BEFORE], b=keepalived(state)) for state in ("BACKUP", "MASTER"))

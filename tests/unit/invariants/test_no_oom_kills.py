@@ -9,9 +9,9 @@ from blackstart.invariants.base import DrillEvidence
 from blackstart.invariants.no_oom_kills import no_oom_kills
 from blackstart.model.oom import killed_guest
 from blackstart.model.verdict import Judgement, Verdict
+from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.invariants.drill_evidence import document, good, lost, put, seen, site
 from tests.support.invariants.no_oom_kills import BOX, KILL, one_boot, with_lines
-from tests.unit.collect.local import LocalRunner, tool
 
 
 def judged(evidence: DrillEvidence) -> dict[str, Judgement]:

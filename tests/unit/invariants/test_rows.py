@@ -16,8 +16,8 @@ from blackstart.model.questions import ROW_INVARIANTS, repeats_comparison
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import worst
 from tests.support.invariants.drill_evidence import good
+from tests.support.states.host_states import LISTENER, address, answer, nginx, state
 from tests.support.states.hypervisor_states import node, vm
-from tests.unit.hoststate.states import LISTENER, address, answer, nginx, state
 
 FOUR = (guests_boot("a1"), names_resolve(), containers_run(), addresses_stable())
 BARE = Inventory.model_validate(

@@ -7,7 +7,7 @@ import pytest
 from blackstart import ServiceTarget, oom_kill
 from blackstart.faults.service_processes import read_processes
 from blackstart.linux.cgroups import locate
-from tests.unit.faults.fake_proc import FakeHost
+from tests.support.hosts.fake_proc import FakeHost
 
 ID, WEB = "ab" * 32, "system.slice/web.service"
 GUESTS = [

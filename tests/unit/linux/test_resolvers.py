@@ -10,8 +10,8 @@ from blackstart.collect.host.names import read_resolvers
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.subject import Unknown
 from blackstart.hoststate.subjects.clients import NAME_SERVERS
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import parse
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import parse
 
 HOST, RESOLVED = "/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"
 GENERATED, DNSMASQ = "/run/NetworkManager/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf"

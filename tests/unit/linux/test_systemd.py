@@ -9,7 +9,7 @@ from blackstart.collect.host import services
 from blackstart.collect.host.units import UNITS
 from blackstart.drivers.sections import HIDDEN, ShellFile
 from blackstart.linux import systemd
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 (SHOW_UNITS,) = (section.line for section in UNITS.sections if section.name == "units")
 LOAD_UNITS = HIDDEN + ShellFile(services.__file__)("loading")

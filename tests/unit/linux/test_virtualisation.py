@@ -9,7 +9,7 @@ import pytest
 from blackstart.collect.host.boot import SECTIONS
 from blackstart.collect.host.machine import parse_container_type
 from blackstart.hoststate.subjects.system import SYSTEM
-from tests.unit.hoststate.subjects.cases import parse
+from tests.support.states.subject_cases import parse
 
 KERNEL = {f"proc/sys/kernel/{name}": "a" for name in ("osrelease", "random/boot_id", "hostname")}
 SYSTEMD = {"run/systemd/system/a.service": ""}

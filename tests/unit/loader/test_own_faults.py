@@ -14,7 +14,7 @@ from blackstart.faults.own import custom_fault
 from blackstart.loader.inventory import load
 from blackstart.model import fault_table
 from blackstart.model.fault_table import faults, kind_of
-from tests.unit.faults.scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 SITE = """\
 site: home

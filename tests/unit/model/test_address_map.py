@@ -8,8 +8,8 @@ from blackstart.hoststate.machines import completed_network, site_map
 from blackstart.model.address_map import address_map, interface_entries
 from blackstart.model.cluster import Health
 from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, RESOLVER, two_nodes, with_pihole
+from tests.support.states.cluster_views import cluster, member
 from tests.support.states.hypervisor_states import BOOTED, node, vm
-from tests.unit.clusters.building import cluster, member
 
 OTHER_MAC = "02:42:c0:00:02:35"
 OTHER = NEIGHBOUR.replace(MAC, OTHER_MAC)

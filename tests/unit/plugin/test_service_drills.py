@@ -11,7 +11,7 @@ import pytest
 from blackstart.plugin.service_source import RealServices
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import inventory_text
-from tests.unit.services.stock_host import Runner, stock_host
+from tests.support.hosts.stock_host import Runner, stock_host
 
 SCENARIO = """
 import pytest

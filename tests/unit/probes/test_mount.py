@@ -23,7 +23,7 @@ from blackstart.probes import mount as module
 from blackstart.probes.base import ProbeResult
 from blackstart.probes.mount import MountProbe
 from tests.support.common.timing import until
-from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 
 
 def probe(runner: CommandRunner, path: str = "/mnt/vms", bound_s: int = 1) -> MountProbe:

@@ -16,8 +16,8 @@ from blackstart.probes.http import HttpProbe
 from blackstart.probes.icmp import IcmpProbe
 from blackstart.probes.mount import MountProbe
 from blackstart.probes.plan import probes_for
+from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.servers.loopback import certificate
-from tests.unit.collect.local import ScriptedRunner
 
 
 def inventory(**changes: Any) -> Inventory:

@@ -17,7 +17,7 @@ from blackstart.rehearsal.copy_inspection import RestoredGuestMonitor, console_c
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.model import ArchivedGuest, RestoreBatch
 from tests.support.drills.fault_families import copies
-from tests.unit.faults.scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 
 def shown(place: Path, monkeypatch: pytest.MonkeyPatch) -> subprocess.CompletedProcess[str]:

@@ -14,7 +14,7 @@ from blackstart.rehearsal.undo import CopyTool
 from tests.support.copies.archives import archived_guest
 from tests.support.copies.fake_node import BRIDGE, MARK, START, Node
 from tests.support.drills.fault_families import copies
-from tests.unit.faults.scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 DISK = {
     "qm": "#qmdump#map:scsi0:x:\n#qmdump#map:scsi1:x:\nscsi0: tank:vm-9000-disk-0,size=8G\n",

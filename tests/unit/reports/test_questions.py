@@ -36,7 +36,7 @@ from blackstart.reports.questions import Measurements
 from blackstart.ui.terminal import LABEL_WIDTH, count_rows
 from tests.support.invariants.drill_evidence import site
 from tests.support.reports.drill_directory import Story, make
-from tests.unit.hoststate.states import address, answer, nginx, state
+from tests.support.states.host_states import address, answer, nginx, state
 
 
 def container(status="running"):

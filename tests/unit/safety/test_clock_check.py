@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.safety.journal import FILE_NAME, Journal
-from tests.unit.safety.guarding import refusals, request_for
+from tests.support.drills.guard_inputs import refusals, request_for
 
 
 def test_drill_is_refused_when_the_system_clock_is_earlier_than_the_newest_journal(

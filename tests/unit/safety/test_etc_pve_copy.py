@@ -15,9 +15,9 @@ from blackstart.errors import Refusal
 from blackstart.safety import etc_pve
 from blackstart.safety.guards.base import Pass, Request
 from blackstart.safety.guards.etc_pve import EtcPveBackedUp
+from tests.support.drills.guard_inputs import request_for
+from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites.inventories import small_site
-from tests.unit.collect.local import LocalRunner
-from tests.unit.safety.guarding import request_for
 
 SECRET = "hunter2-hunter2"
 GUEST = "memory: 512\nname: box\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nscsi0: local:101/a\n"

@@ -17,6 +17,14 @@ from blackstart.simulation.drivers import SimulatedDeadMen
 from blackstart.simulation.snapshot import unavailable
 from blackstart.simulation.world import World
 from tests.support.checks.missing_facts import lessened
+from tests.support.drills.guard_inputs import (
+    answer,
+    at,
+    damaged,
+    drifted,
+    request_for,
+    under,
+)
 from tests.support.guards.open_writes import outage
 from tests.support.guards.refusal_cases import (
     REFUSED,
@@ -32,15 +40,7 @@ from tests.support.guards.refusal_cases import (
     told,
 )
 from tests.support.sites.inventories import small_site
-from tests.unit.clusters import building
-from tests.unit.safety.guarding import (
-    answer,
-    at,
-    damaged,
-    drifted,
-    request_for,
-    under,
-)
+from tests.support.states import cluster_views
 
 
 class Silent(SimulatedDeadMen):
@@ -56,7 +56,9 @@ UNSEEN: Mapping[str, Asked] = {
     "nothing-open": damaged,
     "alerts": monitored(error="no answer within 5 s"),
     "redundancy": clustered(
-        building.cluster(building.member("a1", Health.UNKNOWN), error="no answer within 5 s")
+        cluster_views.cluster(
+            cluster_views.member("a1", Health.UNKNOWN), error="no answer within 5 s"
+        )
     ),
     "survivor-memory": told(high_availability=unavailable()),
     "etc-pve-backup": among(backup=unavailable()),

@@ -13,9 +13,9 @@ from blackstart.model.facts import Observed
 from blackstart.safety import halt
 from blackstart.simulation.drivers import SimulatedPower
 from blackstart.simulation.world import Lies, World
+from tests.support.drills.guard_inputs import damaged, refusal, refusals, request_for, unreverted
 from tests.support.guards.consent import without_consent
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import damaged, refusal, refusals, request_for, unreverted
 
 
 def test_no_safety_guard_refuses_a_drill_on_a_healthy_site_with_the_arm_option(

@@ -15,8 +15,7 @@ from blackstart.model.circumstances import Capacity, Managed, Memory
 from blackstart.model.proxmox_facts import ClusterVotes, QuorumDevice
 from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import Lies
-from tests.support.guards.node_memory import memory
-from tests.unit.safety.guarding import (
+from tests.support.drills.guard_inputs import (
     answer,
     cluster,
     managing,
@@ -25,6 +24,7 @@ from tests.unit.safety.guarding import (
     refusals,
     request_for,
 )
+from tests.support.guards.node_memory import memory
 
 
 class TestSurvivorMemory:

@@ -15,8 +15,8 @@ from blackstart.safety.guard import Request
 from blackstart.simulation.drivers import SimulatedDeadMen
 from blackstart.simulation.snapshot import observed, unavailable
 from blackstart.simulation.world import Lies, World
+from tests.support.drills.guard_inputs import answer, at, drifted, planned, refusal, request_for
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, at, drifted, planned, refusal, request_for
 
 
 class TestMounts:

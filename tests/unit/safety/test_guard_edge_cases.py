@@ -34,9 +34,7 @@ from blackstart.safety.journal import Journal
 from blackstart.safety.open_faults import PLANNED
 from blackstart.simulation.snapshot import DAY_S, GIB, observed, unavailable
 from tests.support.common.matchers import Ending
-from tests.support.guards.network_path import HERE, machine
-from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import (
+from tests.support.drills.guard_inputs import (
     answer,
     at,
     cluster,
@@ -46,6 +44,8 @@ from tests.unit.safety.guarding import (
     request_for,
     under,
 )
+from tests.support.guards.network_path import HERE, machine
+from tests.support.sites.inventories import small_site
 
 UNREAD = unavailable("no answer")
 BARE = {"guests": {}, "dns": None, "compose": {}, "backups": {}, "services": {}, "proxmox": None}

@@ -15,8 +15,8 @@ from blackstart.model.placement import with_placement
 from blackstart.safety.guard import Request, check_waivers
 from blackstart.simulation.world import OTHERS_CARD, Lies, World
 from tests.support.drills.fault_families import fault_of, shared_site
+from tests.support.drills.guard_inputs import answer, refusal, request_for
 from tests.support.drills.harness import Harness
-from tests.unit.safety.guarding import answer, refusal, request_for
 
 BOX = "bc:24:11:00:00:02"
 GUARD = "guest-identity"

@@ -13,9 +13,9 @@ from blackstart.model.circumstances import Route
 from blackstart.simulation.snapshot import observed, unavailable
 from tests import programs
 from tests.support.common.privileges import need_namespaces
+from tests.support.drills.guard_inputs import answer, refusal, request_for, under
 from tests.support.guards.network_path import machine
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, refusal, request_for, under
 
 
 def reboot_of_a1(tmp_path, jump, **circumstances):

@@ -22,8 +22,15 @@ from blackstart.safety.guards import leases
 from blackstart.safety.guards.base import Request
 from blackstart.simulation.snapshot import observed, unavailable
 from tests.support.drills.fault_families import CASES
-from tests.unit.clusters import building
-from tests.unit.safety.guarding import answer, cluster, managing, planned, refusal, request_for
+from tests.support.drills.guard_inputs import (
+    answer,
+    cluster,
+    managing,
+    planned,
+    refusal,
+    request_for,
+)
+from tests.support.states import cluster_views
 
 SITE = load(CASES / "with-dhcp.yaml")
 BOX = "10.0.0.101"
@@ -89,11 +96,11 @@ def test_leased_node_may_be_fenced_but_not_the_node_of_a_leased_guest(tmp_path):
 
 def test_member_of_a_degraded_cluster_may_not_lose_its_lease(tmp_path, monkeypatch):
     members = (
-        building.member("box"),
-        building.member("nas1"),
-        building.member("dns2", Health.UNHEALTHY),
+        cluster_views.member("box"),
+        cluster_views.member("nas1"),
+        cluster_views.member("dns2", Health.UNHEALTHY),
     )
-    monkeypatch.setattr(Request, "clusters", (building.cluster(*members),))
+    monkeypatch.setattr(Request, "clusters", (cluster_views.cluster(*members),))
     assert answer("redundancy", outage(tmp_path, "k1")).refusal is None
     assert "dns2" in refusal("redundancy", outage(tmp_path, "box"))
 
@@ -142,5 +149,5 @@ def test_regions_and_database_are_read_without_the_password(tmp_path):
     }
     getent = '[ "$2" = db.lan ] && echo "10.0.0.7  STREAM db.lan"'
     section = shell_section("maas", 60, READ_MAAS_BACKENDS)
-    lines = building.run_section(section, tmp_path, files, getent=getent)
+    lines = cluster_views.run_section(section, tmp_path, files, getent=getent)
     assert list(lines) == ["region 10.0.0.5", "region 10.0.0.6", "database 10.0.0.7"]

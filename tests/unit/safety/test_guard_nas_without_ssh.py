@@ -10,8 +10,8 @@ import pytest
 from blackstart.model.facts import Mount, Observed
 from blackstart.safety.guard import Request
 from blackstart.simulation.snapshot import observed, unavailable
+from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, planned, refusal, request_for, under
 
 NAS = {"address": "10.0.0.13", "role": "nas", "ssh": "none"}
 CLOSED = unavailable("`ssh: none` in the inventory")

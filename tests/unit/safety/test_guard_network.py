@@ -18,10 +18,10 @@ from blackstart.rehearsal.faults import restore_and_start_guests
 from blackstart.rehearsal.model import RestoreBatch
 from blackstart.safety.guard import Request
 from tests.support.drills.fault_families import copies
+from tests.support.drills.guard_inputs import answer, at, refusal, request_for
 from tests.support.guards.refusal_cases import Dead
+from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site
-from tests.unit.faults.scripted import scripted
-from tests.unit.safety.guarding import answer, at, refusal, request_for
 
 OFF = "bridge vlan del dev eno1 vid 100"
 

@@ -23,6 +23,7 @@ from blackstart.model.open_writes import (
 from blackstart.model.strength import Strength
 from blackstart.safety.guard import Request, run_guards
 from blackstart.simulation.snapshot import observed, unavailable
+from tests.support.drills.guard_inputs import answer, at, refusal, request_for
 from tests.support.guards.open_writes import (
     CLIENT,
     HARD,
@@ -34,7 +35,6 @@ from tests.support.guards.open_writes import (
     writing,
 )
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, at, refusal, request_for
 
 NAME = "open-writes"
 LAPTOP = "192.0.2.77"

@@ -13,9 +13,9 @@ from blackstart.model.circumstances import Here, LocalMount, Route
 from blackstart.model.inventory import Inventory
 from blackstart.model.site_network import HostNetwork, SiteNetwork
 from blackstart.simulation.snapshot import unavailable
+from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
 from tests.support.guards.network_path import HERE, LAN, machine, through
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, planned, refusal, request_for, under
 
 
 def named_controllers(**also: Any) -> Inventory:

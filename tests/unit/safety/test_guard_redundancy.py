@@ -8,9 +8,8 @@ import pytest
 
 from blackstart.faults.base import AFFECTED, SERVICE
 from blackstart.model.consent_entry import Consent
-from tests.unit.clusters.building import owned_by, recorded, redis_data, redis_with, view
-
-from . import guarding
+from tests.support.drills import guard_inputs
+from tests.support.states.cluster_views import owned_by, recorded, redis_data, redis_with, view
 
 FAULT, ID = "service-restart", "ab" * 32
 UNSAVED = redis_data(5000, saves=False)
@@ -23,7 +22,7 @@ def refusal(tmp_path):
     """Ask about restarting a service of box, which stands for the recorded host b."""
 
     def ask(kind, outputs, name, *, affected=(), units=("all",)):
-        request = guarding.request_for(tmp_path)
+        request = guard_inputs.request_for(tmp_path)
         service = {"name": name, "kind": "unit" if name.endswith(".service") else "container"}
         parameters = {SERVICE: service, AFFECTED: affected}
         plan = replace(request.plan, fault=FAULT, target="box", parameters=parameters)
@@ -41,8 +40,8 @@ def refusal(tmp_path):
             survey=lambda found: (found, []),
         )
         site = {"cluster_views": reader, "inventory": inventory, "simulated": False}
-        request = guarding.at(replace(request, plan=plan), **site)
-        return guarding.answer("redundancy", request).refusal
+        request = guard_inputs.at(replace(request, plan=plan), **site)
+        return guard_inputs.answer("redundancy", request).refusal
 
     return ask
 

@@ -14,9 +14,9 @@ from blackstart.model.circumstances import (
     WorkKind,
 )
 from blackstart.simulation.snapshot import DAY_S, observed, unavailable
+from tests.support.drills.guard_inputs import answer, cluster, planned, refusal, request_for, under
 from tests.support.guards.maintenance import task
 from tests.support.sites.inventories import small_site
-from tests.unit.safety.guarding import answer, cluster, planned, refusal, request_for, under
 
 
 class TestEtcPveBackup:

@@ -17,8 +17,8 @@ from blackstart.safety.guard import (
     guard_names,
     run_guards,
 )
+from tests.support.drills.guard_inputs import answer, request_for
 from tests.support.paths import ROOT
-from tests.unit.safety.guarding import answer, request_for
 
 DOCUMENT = ROOT / "docs/guards.md"
 

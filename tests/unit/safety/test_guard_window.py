@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from blackstart.model.inventory import Window
+from tests.support.drills.guard_inputs import answer, refusal, request_for
 from tests.support.guards.time_window import MORNING, asked_at, wall
-from tests.unit.safety.guarding import answer, refusal, request_for
 
 NIGHT = {"days": ["sat"], "opens": "23:00", "closes": "04:00", "timezone": "Europe/Berlin"}
 

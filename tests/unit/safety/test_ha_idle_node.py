@@ -13,10 +13,10 @@ from blackstart.model.proxmox_facts import ClusterVotes
 from blackstart.simulation.world import Lies
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.proxmox_cases import assert_red, counted, site
+from tests.support.drills import guard_inputs
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.proxmox_site import cluster
 from tests.support.vendors.pve_responses import needs_captures, replay
-from tests.unit.safety import guarding
 
 CHECK = "quorum_survives_without_it"
 PAIR = seen(ClusterVotes(nodes={"a1": 1, "a2": 1}, device=None, links={}))
@@ -46,8 +46,8 @@ def test_two_node_reboot_check_fails_only_if_ha_would_reset_the_surviving_node(
         ],
     }
     ha = ProxmoxCluster(SimpleNamespace(get=answers.get)).high_availability()
-    asked = guarding.request_for(tmp_path, cut=False, lies=Lies(votes=2))
-    said = guarding.answer("ha-fencing", guarding.cluster(asked, high_availability=ha))
+    asked = guard_inputs.request_for(tmp_path, cut=False, lies=Lies(votes=2))
+    said = guard_inputs.answer("ha-fencing", guard_inputs.cluster(asked, high_availability=ha))
     assert (said.refusal is not None) is resets
     pair = cluster(high_availability=ha, ha_shutdown_policy=seen(policy), votes=PAIR)
     given = site(pair, facts=counted(2))
@@ -59,13 +59,13 @@ def test_two_node_reboot_check_fails_only_if_ha_would_reset_the_surviving_node(
 
 
 def test_two_node_reboot_is_refused_when_the_ha_shutdown_policy_is_unknown(tmp_path: Path) -> None:
-    asked = guarding.request_for(tmp_path, cut=False, lies=Lies(votes=2))
-    ha = guarding.managing("vm:101", idle=("a2",))
-    assert guarding.refusal("ha-fencing", guarding.cluster(asked, high_availability=ha))
+    asked = guard_inputs.request_for(tmp_path, cut=False, lies=Lies(votes=2))
+    ha = guard_inputs.managing("vm:101", idle=("a2",))
+    assert guard_inputs.refusal("ha-fencing", guard_inputs.cluster(asked, high_availability=ha))
 
 
 def test_check_for_ha_self_fencing_is_skipped_when_ha_is_disarmed() -> None:
-    ha = guarding.managing("vm:101", node="a2", disarmed=True)
+    ha = guard_inputs.managing("vm:101", node="a2", disarmed=True)
     with pytest.raises(pytest.skip.Exception, match="is disarmed"):
         call(
             checks_in("test_cluster")[CHECK],

@@ -13,9 +13,8 @@ from blackstart.model.consent_entry import Consent
 from blackstart.plugin.service_ids import id_for_service
 from blackstart.services.choice import choose
 from blackstart.services.report import describe_choice, describe_undrilled, proposed_units
-from tests.unit.safety.guarding import answer, request_for
-
-from .stock_host import Host, Runner, stock_host
+from tests.support.drills.guard_inputs import answer, request_for
+from tests.support.hosts.stock_host import Host, Runner, stock_host
 
 RESTART, STOP, KILL = "service-restart", "service-stop", "service-kill"
 TUN = [{"PathOnHost": "/dev/net/tun"}]

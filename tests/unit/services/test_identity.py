@@ -12,8 +12,7 @@ from blackstart.model.consent_entry import Consent
 from blackstart.services.choice import choose, missing_consent
 from blackstart.services.effects import taken_along
 from blackstart.services.report import describe_choice
-
-from .stock_host import Host, stock_host
+from tests.support.hosts.stock_host import Host, stock_host
 
 CONTAINER = "ab" * 32
 SCOPE = f"/machine.slice/libpod-{CONTAINER}.scope/container"

@@ -9,8 +9,8 @@ from blackstart.model.inventory import Acceptance
 from blackstart.model.observed import unknown_fact
 from blackstart.model.verdict import Verdict
 from blackstart.upgrades.comparison import comparison_findings
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import engines
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import engines
 
 TODAY = date(2030, 1, 2)
 ADMIN = {"admins": {"ann": "sudo"}}

@@ -24,9 +24,9 @@ from blackstart.upgrades import collect_guest as due_upgrade
 from blackstart.upgrades.collect_guest import read_guest_upgrade
 from blackstart.upgrades.downloads import fetch_package
 from blackstart.upgrades.model import Upgrade
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.servers.repositories import Registry, Web, isolate, web
 from tests.support.servers.tls_server import Reply
-from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
 
 needs_apt = pytest.mark.skipif(shutil.which("apt-get") is None, reason="it needs apt-get")
 QM = """\

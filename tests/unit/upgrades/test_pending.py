@@ -32,8 +32,8 @@ from tests.support.checks.check_runner import CHECKS, checks_in
 from tests.support.checks.host_boots import answers, saying, well
 from tests.support.checks.look_files import Look
 from tests.support.common import inline_pytest
+from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.invariants.drill_evidence import site
-from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
 
 NOW, NEXT = os.uname().release, "99.1.0-2-amd64"
 LAB = {"site": "lab", "domain": "lab.test", "nodes": {"a1": {"address": "192.0.2.11"}}}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from blackstart.drivers.sections import run_section, shell_section
 from blackstart.upgrades import collect as due
 from blackstart.upgrades.package_plan import read_plan
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 RPM = r"""
 case "$*" in

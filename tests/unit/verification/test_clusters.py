@@ -7,8 +7,8 @@ from pathlib import Path
 from blackstart.loader.inventory import load
 from blackstart.model.cluster import Health
 from blackstart.monitoring import publish
+from tests.support.states.cluster_views import cluster, member
 from tests.support.verify.scripted_host import DRILLS
-from tests.unit.clusters.building import cluster, member
 
 
 def cluster_row(home):

@@ -10,10 +10,10 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.monitoring.watch.reboots import RebootDetector
 from blackstart.verification.previous_boot import PreviousBoot
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 from tests.support.verify.rebooting_host import SETTLE_S, STARTUP_S, Host, snapshot
 from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
 
 
 def test_service_that_crashes_after_a_go_verdict_marks_the_reboot_as_failed(home):

@@ -10,6 +10,8 @@ from blackstart.reports.findings.deficiency import NEWLY_HIDDEN
 from blackstart.verification.evidence import MAX_BOOTS, running_items
 from blackstart.verification.races import race_findings
 from tests.support.common.matchers import Ending
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import engines, unit, units
 from tests.support.verify.scripted_host import finding
 from tests.support.verify.stored_findings import (
     FAIL,
@@ -28,8 +30,6 @@ from tests.support.verify.stored_findings import (
     running,
     stored,
 )
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import engines, unit, units
 
 
 def test_running_services_and_mounts_are_listed_without_failed_or_transient_ones():

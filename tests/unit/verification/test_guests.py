@@ -5,10 +5,10 @@ import pytest
 from blackstart.hoststate.guests.model import Event
 from blackstart.verification import stops
 from blackstart.verification.previous_boot import PreviousBoot
+from tests.support.states.host_states import nginx, state
 from tests.support.states.hypervisor_states import BIOS, container, node, rebooted, vm
+from tests.support.states.subject_cases import unit, units
 from tests.support.verify.rebooting_host import Host, snapshot
-from tests.unit.hoststate.states import nginx, state
-from tests.unit.hoststate.subjects.cases import unit, units
 
 SERVING, IDLE = state(**nginx("active")), state(**nginx("inactive"))
 

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 from blackstart.hoststate.assessment import assess
 from blackstart.verification.losses import without_repairs
 from blackstart.verification.memory import GoodState, Snapshot
+from tests.support.states.host_states import rules, state
 from tests.support.verify.scripted_host import ENABLED, NGINX
-from tests.unit.hoststate.states import rules, state
 
 
 def test_after_reboot_has_one_blocker_for_a_predicted_loss(home):

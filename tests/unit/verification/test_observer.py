@@ -11,6 +11,8 @@ from blackstart.verification.previous_boot import PreviousBoot
 from blackstart.verification.reboots import UNREAD_FOR, boot_budget_s
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 from tests.support.verify.rebooting_host import (
     BUDGET_S,
     INVENTORY,
@@ -29,8 +31,6 @@ from tests.support.verify.rebooting_host import (
     snapshot,
 )
 from tests.support.verify.scripted_host import SITE
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
 
 STOPPED, FAILED, STARTING = (host_state(it) for it in ("inactive", "failed", "activating"))
 

@@ -12,9 +12,9 @@ from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.inventory import Tolerance
 from blackstart.verification.previous_boot import PreviousBoot
 from blackstart.verification.removals import Removal, find_removals, removal_scripts
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import units
 from tests.support.verify.scripted_host import PHOTOS
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import units
 
 SINCE = int(datetime(2030, 1, 1, 12).timestamp())
 PACKAGES = {"broker.service": "broker", "web.service": "web-common", "mail.service": "mail-core"}

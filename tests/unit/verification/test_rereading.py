@@ -16,8 +16,8 @@ from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.findings.drill_runs import finding_ids
 from blackstart.verification.rereading import judge_item
 from tests.support.reports.stored_site import TEXT, StoredSite, failing
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 
 UP, DOWN, FAILED = ("active", "running"), ("inactive", "dead"), ("failed", "failed")
 UNLOADED = units(installed=("a.service",))

@@ -15,9 +15,9 @@ from blackstart.faults.reboot import power_cut
 from blackstart.model.circumstances import Route
 from blackstart.simulation.snapshot import observed
 from blackstart.simulation.switches import SimulatedSwitch
+from tests.support.drills.guard_inputs import refusals, request_for
 from tests.support.sites.simulated import circumstances_of
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
-from tests.unit.safety.guarding import refusals, request_for
 
 UNPROVEN = r"practised: no drill has shown that the present power switch of {} cuts"
 

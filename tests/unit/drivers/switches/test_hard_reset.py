@@ -14,10 +14,10 @@ from blackstart.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP, hard_
 from blackstart.faults.reboot import power_cut
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.snapshot import observed
+from tests.support.drills.guard_inputs import refusals, request_for
 from tests.support.sites.power_outage_site import whole
 from tests.support.sites.simulated import circumstances_of
 from tests.unit.drivers.switches.lab import Lab
-from tests.unit.safety.guarding import refusals, request_for
 
 
 def answering(lab, answers):

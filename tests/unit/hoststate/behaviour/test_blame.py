@@ -15,7 +15,7 @@ from tests.support.states.behaviour_states import (
     logging,
     service,
 )
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.subject_cases import unit, units
 
 DB = "db.service"
 

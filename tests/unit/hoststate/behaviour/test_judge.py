@@ -23,8 +23,8 @@ from tests.support.states.behaviour_states import (
     outcome,
     service,
 )
-from tests.unit.hoststate.states import address, state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.host_states import address, state
+from tests.support.states.subject_cases import unit, units
 
 LATE = {"descriptor": 40, "follows_client": True}
 MQTT = connected(1883, **LATE)

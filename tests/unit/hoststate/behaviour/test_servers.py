@@ -5,7 +5,7 @@ import pytest
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Listener, Ports
 from tests.support.states.behaviour_states import APP, connected, host, outcome, service
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.subject_cases import unit, units
 
 SESSION, SOCKET, PEER = "session-3.scope", "/run/bridge.sock", "bridge.service"
 POOLED = {"descriptor": 40, "follows_client": True, "count": 8}

@@ -30,8 +30,8 @@ from blackstart.hoststate.model import (
 from blackstart.hoststate.subjects.firewall_fixes import docker_rules_cause_and_fix
 from blackstart.model.fixes import is_repair
 from blackstart.model.inventory import Tolerance
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import (
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import (
     boot,
     case,
     engines,

@@ -21,9 +21,9 @@ from blackstart.model.inventory import Tolerance
 from blackstart.model.observed import Observed, unknown_fact
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.guest_cases import BROKEN, SERVING
+from tests.support.states.host_states import nginx, state
 from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
-from tests.unit.hoststate.states import nginx, state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
+from tests.support.states.subject_cases import boot, unit, units
 
 FAILED = Event(kind="failed", text="task qmstart: hookscript error")
 STOP = Event(kind="stopped", text="task qmstop by root@pam")

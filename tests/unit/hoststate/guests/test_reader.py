@@ -11,8 +11,8 @@ from blackstart.hoststate.guests.model import Activity
 from blackstart.hoststate.guests.reader import AT_ONCE, HypervisorReader
 from blackstart.hoststate.guests.scope import GuestScope
 from tests.support.sites.guests_without_ssh import site
+from tests.support.states.host_states import state
 from tests.support.states.hypervisor_states import BOOTED, container, vm
-from tests.unit.hoststate.states import state
 
 
 class Node:

@@ -8,7 +8,7 @@ from blackstart.hoststate.kubernetes.reader import describe_node
 from blackstart.hoststate.model import HostState
 from blackstart.hoststate.outside import Outside
 from tests.support.hosts.fake_processes import HOST, Program, read_host
-from tests.unit.hoststate.kubernetes.cluster import Cluster
+from tests.support.states.kubernetes_cluster import Cluster
 
 DNS = {"port": 53, "protocol": "UDP"}
 

@@ -14,7 +14,7 @@ from blackstart.hoststate.kubernetes.probe import api, main, manifests, node
 from blackstart.hoststate.kubernetes.reader import PROBE, NodeReader
 from blackstart.hoststate.remote import agent_modules
 from tests.support.servers.tls_server import Authority, Reply, serving
-from tests.unit.hoststate.kubernetes.cluster import Cluster, ago
+from tests.support.states.kubernetes_cluster import Cluster, ago
 
 
 def write_kubeconfig(directory, authority, port):

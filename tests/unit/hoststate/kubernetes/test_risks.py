@@ -6,8 +6,7 @@ import pytest
 
 from blackstart.checking import kubernetes
 from blackstart.hoststate.kubernetes.probe import node
-
-from .cluster import Cluster
+from tests.support.states.kubernetes_cluster import Cluster
 
 FLAGS = ["server", "--node-name", "home"]
 

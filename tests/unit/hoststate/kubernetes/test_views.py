@@ -7,7 +7,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.verification.neighbours import without_repeated_losses
 from blackstart.verification.observation import HostObservation, came_back_finding
 from tests.support.invariants.drill_evidence import site
-from tests.unit.hoststate.kubernetes.cluster import Cluster
+from tests.support.states.kubernetes_cluster import Cluster
 
 
 def test_drill_reports_a_cordoned_node_for_only_one_of_two_servers():

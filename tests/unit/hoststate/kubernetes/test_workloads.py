@@ -7,8 +7,8 @@ from blackstart.hoststate.comparison import Comparison
 from blackstart.hoststate.model import Directory, HostState, Mount
 from blackstart.hoststate.outages import Reading, time_boot
 from blackstart.hoststate.recovery import Status
-from tests.unit.hoststate.kubernetes.cluster import Cluster, ago
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
+from tests.support.states.kubernetes_cluster import Cluster, ago
 
 BAD_GATEWAY, TIMEOUT = {"status": 502, "final": 502}, {"error": "timed out"}
 

@@ -8,7 +8,7 @@ from blackstart.hoststate.startup.timeline import parse_timeline
 from blackstart.model.races import NETWORK
 from tests.support.states.behaviour_states import APP, NOW, connected, host, service
 from tests.support.states.startup_states import DISK, DNS, REDIS, VPN, journal, ordering, server
-from tests.unit.hoststate.subjects.cases import engines
+from tests.support.states.subject_cases import engines
 
 REFUSED = "app: could not connect to Redis at 127.0.0.1:6379: Connection refused"
 NO_NAME = "app: error: Temporary failure in name resolution"

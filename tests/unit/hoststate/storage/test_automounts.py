@@ -7,8 +7,8 @@ from blackstart.hoststate.comparison import Rules
 from blackstart.hoststate.fault_window import FaultWindow
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.onsets import with_onsets
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import unit, units
 
 FAULT = FaultWindow(700, 820)
 AUTOMOUNT, MOUNT = "mnt-scans.automount", "mnt-scans.mount"

@@ -15,7 +15,7 @@ from blackstart.hoststate.subjects.mounts import MOUNTS
 from blackstart.verification.fixes import with_sudo
 from tests.support.states.behaviour_states import holding, host, service
 from tests.support.states.file_system_errors import CLEAN, IMAGE, errors, read
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 MOUNTED = "kernel [   60.1] EXT4-fs (loop0): mounted filesystem with ordered data mode."
 ABORTED = "kernel [  531.0] Aborting journal on device loop0-8."

@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.model import Directory, Mount, NetworkMount
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, unit, units
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, unit, units
 
 SHARE = Mount(source="nas:/a", type="nfs4", server="192.0.2.20", options=("vers=4.2", "soft"))
 STALE = "stale file handle"

@@ -12,7 +12,7 @@ from blackstart.hoststate.behaviour.templates import mentions_in
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import Directory, Mount
 from tests.support.sites.inventories import small_site
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 POINT, OWNER = "/mnt/music", "jukebox.service"
 DECLARED = {"host": "a1", "path": POINT, "server": "a2", "export": "/music"}

@@ -17,7 +17,7 @@ from blackstart.hoststate.subjects.answers import (
     describe_answer,
     parse_answer,
 )
-from tests.unit.hoststate.subjects.cases import case, engines, lost, table, uncompared, warning
+from tests.support.states.subject_cases import case, engines, lost, table, uncompared, warning
 
 NONE = {"answers": {}}
 

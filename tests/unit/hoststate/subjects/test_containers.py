@@ -9,8 +9,8 @@ from blackstart.hoststate.model import LOOP, Container
 from blackstart.hoststate.subjects.containers import CONTAINERS, PODMAN
 from blackstart.hoststate.subjects.guests import GUESTS
 from blackstart.hoststate.subjects.workloads import WORKLOADS
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import (
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import (
     case,
     counted,
     engines,

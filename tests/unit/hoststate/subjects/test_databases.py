@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.hoststate.model import Database, DatabaseServer
 from blackstart.hoststate.subjects.databases import LEAST_BYTES, describe_bytes
-from tests.unit.hoststate.subjects.cases import (
+from tests.support.states.subject_cases import (
     case,
     counted,
     engines,

@@ -5,7 +5,7 @@ from blackstart.hoststate.model import DatabaseServer, Directory, Mount, Network
 from blackstart.hoststate.subject import Output
 from blackstart.hoststate.subjects.directories import DIRECTORIES, LEAST_BYTES
 from tests.support.common.matchers import Ending
-from tests.unit.hoststate.subjects.cases import (
+from tests.support.states.subject_cases import (
     case,
     counted,
     lost,

@@ -9,7 +9,7 @@ from blackstart.hoststate.subjects.firewall_engines import is_docker_rule
 from blackstart.hoststate.subjects.firewall_rules import parse_firewall
 from blackstart.model.fixes import until_next_boot
 from tests.support.hosts.fake_processes import BRIDGE, Program
-from tests.unit.hoststate.states import rules, state
+from tests.support.states.host_states import rules, state
 
 LOOPBACK = "-A PREROUTING -d 127.0.0.1/32 ! -i lo -p tcp -m tcp --dport 3000 -j DROP"
 ADDRESS = "-A PREROUTING -d 172.20.0.5/32 ! -i apps0 -j DROP"

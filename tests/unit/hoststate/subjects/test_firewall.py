@@ -9,8 +9,8 @@ from blackstart.hoststate.subjects.firewall import blocked_ports
 from blackstart.hoststate.subjects.firewall_rules import MOST_ELEMENTS, parse_firewall
 from blackstart.model.firewall.nft import TERSE
 from blackstart.model.fixes import until_next_boot
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import case, engines, lost, table, warning
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import case, engines, lost, table, warning
 
 NFT = """\
 nft:

@@ -11,7 +11,7 @@ from blackstart.hoststate.subjects.answers import FROM_OUTSIDE
 from blackstart.hoststate.subjects.firewall_fixes import SAVE, opens_port, restore_command
 from blackstart.model.fixes import is_repair
 from blackstart.model.inventory import Tolerance
-from tests.unit.hoststate.states import LISTENER, page, rules, state
+from tests.support.states.host_states import LISTENER, page, rules, state
 
 ZONE = "inet firewalld filter_IN_public"
 HTTP = "-p tcp -m tcp --dport 80 -j ACCEPT"

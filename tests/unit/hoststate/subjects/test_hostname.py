@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.subjects.system import _parse_system
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 
 def host(name):

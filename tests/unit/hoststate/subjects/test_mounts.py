@@ -5,8 +5,8 @@ import pytest
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.model import Mount
 from blackstart.hoststate.subjects.mounts import MOUNTS
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import case, lost, parse, table, unit, units, warning
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import case, lost, parse, table, unit, units, warning
 
 NONE = {"mounts": {}}
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from blackstart.hoststate.subjects.clients import NAME_SERVERS
-from tests.unit.hoststate.subjects.cases import case, parse, table, warning
+from tests.support.states.subject_cases import case, parse, table, warning
 
 ROUTER, PI_HOLE, ADVERTISED = "192.0.2.1", "192.0.2.53", "2001:db8::1"
 STUB = "nameserver 127.0.0.53\noptions edns0\n"

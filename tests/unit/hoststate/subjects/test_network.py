@@ -7,7 +7,7 @@ import pytest
 from blackstart.hoststate.model import Firewall, Interface
 from blackstart.hoststate.subjects.addresses import ADDRESSES, IPV6_DEFAULT, ROUTES
 from blackstart.hoststate.subjects.kernel_settings import SYSCTLS, WIREGUARD
-from tests.unit.hoststate.subjects.cases import case, counted, lost, parse, table, warning
+from tests.support.states.subject_cases import case, counted, lost, parse, table, warning
 
 
 @pytest.mark.parametrize(

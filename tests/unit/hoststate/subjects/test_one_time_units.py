@@ -8,9 +8,9 @@ import pytest
 
 from blackstart.hoststate.assessment import assess
 from blackstart.hoststate.subjects.units import _SH, UNITS
-from tests.unit.collect.local import tool
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, parse, unit, units
+from tests.support.hosts.local_runner import tool
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, parse, unit, units
 
 NAME = "keygen.service"
 PACKAGED, LOCAL = f"usr/lib/systemd/system/{NAME}", f"etc/systemd/system/{NAME}"

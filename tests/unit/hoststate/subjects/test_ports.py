@@ -5,8 +5,8 @@ import pytest
 from blackstart.drivers.sections import NotUnderstood
 from blackstart.hoststate.model import Exchange, Interface, Listener, Ports, Question, ServiceReply
 from blackstart.hoststate.subjects.ports import PORTS, lasting_listeners
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import (
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import (
     Case,
     case,
     engines,

@@ -10,8 +10,8 @@ from blackstart.hoststate.fault_window import FaultWindow
 from blackstart.hoststate.model import Container, Unit, Units
 from blackstart.hoststate.subjects.containers import _parse_containers
 from blackstart.hoststate.subjects.units import _parse_units
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import engines, unit
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import engines, unit
 
 NOON = 1_893_499_200  # 2030-01-01 12:00:00 UTC
 DEAD = {"active": "inactive", "sub": "dead"}

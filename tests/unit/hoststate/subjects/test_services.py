@@ -9,9 +9,9 @@ from blackstart.hoststate.subjects.jails import JAILS
 from blackstart.hoststate.subjects.previous_boot import KILLED, killed_section
 from blackstart.model.observed import Observed
 from tests.support.common.matchers import Ending
-from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, case, lost, parse, table, warning
+from tests.support.hosts.local_runner import LocalRunner, tool
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, case, lost, parse, table, warning
 
 
 def daemon(**fields):

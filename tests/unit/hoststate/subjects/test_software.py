@@ -9,8 +9,8 @@ from blackstart.hoststate.subjects.files import FILES
 from blackstart.hoststate.subjects.modules import MODULES
 from blackstart.hoststate.subjects.packages import PACKAGES
 from blackstart.hoststate.subjects.system import SYSTEM
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import boot, case, lost, note, parse, table
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import boot, case, lost, note, parse, table
 
 
 def test_kernel_modules_are_parsed_with_their_origin_and_users():

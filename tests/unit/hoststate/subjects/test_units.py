@@ -18,8 +18,8 @@ from blackstart.hoststate.subject import Unknown
 from blackstart.hoststate.subjects.owners import may_be_stopped
 from blackstart.hoststate.subjects.units import UNITS, USER_UNITS, should_stay_active
 from tests.support.common.matchers import Ending
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import (
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import (
     Case,
     case,
     counted,

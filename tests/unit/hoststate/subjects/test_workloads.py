@@ -2,8 +2,8 @@
 
 from blackstart.hoststate.compare import compare
 from blackstart.hoststate.subjects.guests import GUESTS
-from tests.unit.hoststate.states import state
-from tests.unit.hoststate.subjects.cases import parse
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import parse
 
 
 def test_daemonset_with_fewer_desired_pods_is_reported_as_having_lost_a_node():

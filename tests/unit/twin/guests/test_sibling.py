@@ -20,8 +20,8 @@ from blackstart.twin.reader import Reader
 from tests.support.common.processes import is_running
 from tests.support.copies import twin_host
 from tests.support.copies.twin_host import boot_sector, wait_until
+from tests.support.hosts.local_runner import LocalRunner
 from tests.support.paths import ROOT
-from tests.unit.collect.local import LocalRunner
 from tests.unit.twin.guests.definitions import BRIDGE, disk, libvirt_vm, proxmox_vm
 
 pytestmark = pytest.mark.skipif(not shutil.which("qemu-img"), reason="needs qemu-img")

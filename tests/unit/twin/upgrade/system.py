@@ -9,8 +9,8 @@ from urllib.parse import unquote
 
 from blackstart.twin.upgrade.session import Session
 from tests.support.copies.twin_host import LocalStreams
+from tests.support.hosts.local_runner import LocalRunner
 from tests.support.servers.tls_server import Reply
-from tests.unit.collect.local import LocalRunner
 
 DIRECTORIES = """etc/apt/apt.conf.d etc/apt/preferences.d etc/apt/sources.list.d var/log/apt run
 var/lib/apt/lists/partial var/cache/apt/archives/partial var/lib/dpkg/info var/lib/dpkg/updates"""

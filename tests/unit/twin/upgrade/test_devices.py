@@ -4,7 +4,7 @@ import shlex
 from types import SimpleNamespace
 
 from blackstart.twin.upgrade.devices import supported
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
 
 
 def test_storage_controller_or_nic_is_supported_with_a_built_in_driver_or_a_modalias_match(

@@ -3,7 +3,6 @@
 import re
 from dataclasses import replace
 from functools import cache
-from pathlib import Path
 
 import yaml
 
@@ -12,7 +11,8 @@ from blackstart.clusters.merge import merge
 from blackstart.drivers import sections
 from blackstart.model.cluster import Cluster, Health, Member, Resource, View
 from blackstart.model.inventory import Inventory
-from tests.unit.collect.local import LocalRunner, tool
+from tests.support.hosts.local_runner import LocalRunner, tool
+from tests.support.paths import ROOT
 
 ADDRESSES = {"a": "192.0.2.10", "b": "192.0.2.11", "c": "192.0.2.12"}
 FLOATING = "192.0.2.53"
@@ -64,7 +64,7 @@ def keepalived(
 
 @cache
 def recorded(kind):
-    return yaml.safe_load((Path(__file__).with_name("recorded") / f"{kind}.yaml").read_text())
+    return yaml.safe_load((ROOT / "tests/unit/clusters/recorded" / f"{kind}.yaml").read_text())
 
 
 def view(kind, output):

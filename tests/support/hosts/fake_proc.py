@@ -12,8 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.drivers.base import CommandResult
-
-from .scripted import scripted
+from tests.support.hosts.scripted_runner import scripted
 
 CONTAINER = "34cde6df74b2" + "0" * 52
 UPTIME_S = 5000

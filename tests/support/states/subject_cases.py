@@ -9,7 +9,7 @@ from blackstart.hoststate.compare import Rules, compare
 from blackstart.hoststate.model import EngineContainer, System, Unit, Units
 from blackstart.hoststate.subject import Output
 from tests.support.common.matchers import Ending
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 
 def _expect(kind):

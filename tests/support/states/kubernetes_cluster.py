@@ -12,7 +12,7 @@ from blackstart.hoststate.kubernetes.reader import describe_node
 from blackstart.hoststate.model import Interface, ServiceReply, System, Units
 from blackstart.hoststate.read import _questions_to_repeat
 from tests.support.hosts.fake_processes import HOST, read_host
-from tests.unit.hoststate.states import state
+from tests.support.states.host_states import state
 
 ADDRESSES = {"home": HOST, "agent": "192.0.2.11"}
 PROBE = {"httpGet": {"path": "/health", "port": 8080}}
