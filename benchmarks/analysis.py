@@ -17,9 +17,6 @@ from typing import Any
 import results
 
 from blackstart.cli.main import GC_THRESHOLD
-from blackstart.graph.build import boot_graph
-from blackstart.graph.builder import BootInputs, HostNames
-from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import GuestFacts, ProxmoxClusterFacts, SiteFacts
 from blackstart.model.host_boot import FstabLine
@@ -27,6 +24,9 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.model.verdict import Verdict
+from blackstart.predict.graph.build import boot_graph
+from blackstart.predict.graph.builder import BootInputs, HostNames
+from blackstart.predict.graph.outlook import analyse_boot_graph
 
 SIZES = (100, 1_000, 10_000)
 ON_EACH = 30

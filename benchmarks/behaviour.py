@@ -18,8 +18,8 @@ from statistics import median
 from typing import Any
 
 from blackstart.connect.wiring import connect
-from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
+from blackstart.observe.hoststate.readers import reader_for
 
 ROUNDS, READS = 3, 3
 GROW = """

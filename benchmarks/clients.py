@@ -19,9 +19,9 @@ from statistics import median
 import results
 
 from blackstart.connect.wiring import connect
-from blackstart.hoststate.clients.site import compared_lookups
-from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
+from blackstart.observe.hoststate.clients.site import compared_lookups
+from blackstart.observe.hoststate.readers import reader_for
 
 CONTAINERS, NETWORKS, MORE_NETWORKS, ROUNDS = 30, 3, 6, 3
 READER = Path(__file__).with_name("behaviour.py")

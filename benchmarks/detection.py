@@ -27,8 +27,8 @@ from own_core import OwnCore
 
 from blackstart.drivers.time import SystemClock
 from blackstart.model.samples import Sample, longest_silence_s, outages
-from blackstart.probes.runner import ProbeRunner
-from blackstart.probes.tcp import TcpProbe
+from blackstart.observe.probes.runner import ProbeRunner
+from blackstart.observe.probes.tcp import TcpProbe
 
 OUTAGES = 50
 RATE_HZ = 10.0

@@ -36,20 +36,20 @@ import page
 import results
 from one_host import one_host
 
-from blackstart.forecast.collect import calculate_expectation
-from blackstart.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
-from blackstart.forecast.report import format_score
-from blackstart.forecast.scoring import score, summarise_accuracy
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, inputs_of_a_drill
-from blackstart.rack import record
+from blackstart.practice.rack import record
+from blackstart.predict.forecast.collect import calculate_expectation
+from blackstart.predict.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
+from blackstart.predict.forecast.report import format_score
+from blackstart.predict.forecast.scoring import score, summarise_accuracy
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.earlier import past_drill, past_drills
 from blackstart.reports.drill.summary import stored_summary
-from blackstart.safety import journal
-from blackstart.safety.open_faults import open_faults
 from tests.support.machines.machine import controllers, set_quota
 
 ROOT = Path(__file__).parents[1]

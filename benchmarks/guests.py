@@ -16,9 +16,9 @@ import results
 from host_state import run, seconds
 
 from blackstart.connect.wiring import connect
-from blackstart.hoststate.guests import reader as guest_reader
-from blackstart.hoststate.readers import HostReader, host_readers
 from blackstart.loader.inventory import load
+from blackstart.observe.hoststate.guests import reader as guest_reader
+from blackstart.observe.hoststate.readers import HostReader, host_readers
 
 ROUNDS = 5
 SIZES = (3, 30)

@@ -25,12 +25,12 @@ from typing import Any
 
 import results
 
-from blackstart.collect.host import boot
 from blackstart.connect.wiring import connect
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
+from blackstart.observe.collect.host import boot
+from blackstart.observe.hoststate.readers import reader_for
 
 TREE = Path(__file__).parents[1]
 IDLE_S = 20

@@ -18,10 +18,10 @@ from typing import Any
 import results
 
 from blackstart.connect.wiring import connect
-from blackstart.hoststate.model import HostState
-from blackstart.hoststate.read import StateReader
-from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.readers import reader_for
 
 ROUNDS = 7
 FIRST_PORT = 8200

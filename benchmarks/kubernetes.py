@@ -21,10 +21,10 @@ import results
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from blackstart.hoststate.compare import compare
-from blackstart.hoststate.kubernetes.probe import api, main
-from blackstart.hoststate.kubernetes.reader import describe_node
-from blackstart.hoststate.model import HostState
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.kubernetes.probe import api, main
+from blackstart.observe.hoststate.kubernetes.reader import describe_node
+from blackstart.observe.hoststate.model import HostState
 from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
 
 SIZES, ROUNDS, REPLICAS = (50, 500), 9, 2

@@ -22,8 +22,8 @@ from one_host import one_host
 
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.monitors.labels import metric_total
-from blackstart.monitors.reader import MonitorReader
+from blackstart.observe.monitors.labels import metric_total
+from blackstart.observe.monitors.reader import MonitorReader
 from tests import programs
 from tests.support.servers.monitor_servers import (
     APP,

@@ -26,7 +26,7 @@ from pathlib import Path
 
 from blackstart.model.power_history import PowerStep
 from blackstart.pace import paced
-from blackstart.power.topology import PowerSetup
+from blackstart.predict.power.topology import PowerSetup
 from tests import programs
 from tests.support.vendors.nut_histories import RECORDED, SLACK_S, differences, histories
 

@@ -30,8 +30,8 @@ import results
 from own_core import OwnCore
 
 from blackstart.drivers.time import SystemClock
-from blackstart.probes.icmp import EchoSocket, IcmpProbe
-from blackstart.probes.runner import ProbeRunner
+from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.runner import ProbeRunner
 
 SIZES = (100, 500, 1000, 2000)
 RATE_HZ = 10.0

@@ -17,10 +17,10 @@ from typing import Any
 
 import results
 
+from blackstart.copies.twin.races.trial import BOOT_KIND, SURVEYING
 from blackstart.loader.inventory import load
 from blackstart.model.races import NETWORK
 from blackstart.runtime.invocation import module_command
-from blackstart.twin.races.trial import BOOT_KIND, SURVEYING
 from tests.support.copies.boot_race_model import AFTER, REDIS, World, home
 
 DEPTH = 3

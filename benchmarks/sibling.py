@@ -24,18 +24,18 @@ from typing import Any
 import results
 from twin import TIMEOUT_S, delayed
 
+from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.emulator import X86, Emulator
+from blackstart.copies.twin.guests import images, proxmox, sibling
+from blackstart.copies.twin.guests.answers import Answers, Presence
+from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.reader import Reader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.rack.phases import Phases
-from blackstart.rack.twin_demo import host as demo
-from blackstart.rack.twin_demo.tour import prepare
-from blackstart.twin.blocks import BlockCache
-from blackstart.twin.emulator import X86, Emulator
-from blackstart.twin.guests import images, proxmox, sibling
-from blackstart.twin.guests.answers import Answers, Presence
-from blackstart.twin.host import Host
-from blackstart.twin.machine import Machine
-from blackstart.twin.reader import Reader
+from blackstart.practice.rack.phases import Phases
+from blackstart.practice.rack.twin_demo import host as demo
+from blackstart.practice.rack.twin_demo.tour import prepare
 from tests import programs
 
 MAC, ADDRESS = "52:54:00:00:00:10", IPv4Interface("10.0.2.15/24")

@@ -26,9 +26,9 @@ import results
 from one_host import one_host
 from verify import Usage, measure
 
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.chain import Link
 from blackstart.reports.drill.summary import write_summary
-from blackstart.safety import journal
-from blackstart.safety.chain import Link
 
 COUNTS = (50, 500)
 GOAL = 1.5

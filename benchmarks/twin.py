@@ -30,21 +30,21 @@ from tempfile import TemporaryDirectory
 
 import results
 
+from blackstart.copies.twin import hardware
+from blackstart.copies.twin.blocks import BlockCache, Key
+from blackstart.copies.twin.boot import Boot, Expected, twin_target
+from blackstart.copies.twin.comparison import Baseline
+from blackstart.copies.twin.host import describe
+from blackstart.copies.twin.machine import Machine, Plan
+from blackstart.copies.twin.reader import Reader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.hoststate.read import StateReader
 from blackstart.model.inventory import Inventory
-from blackstart.rack.phases import Phases
-from blackstart.rack.twin_demo import host as demo
-from blackstart.rack.twin_demo.tour import prepare
+from blackstart.observe.hoststate.read import StateReader
+from blackstart.practice.rack.phases import Phases
+from blackstart.practice.rack.twin_demo import host as demo
+from blackstart.practice.rack.twin_demo.tour import prepare
 from blackstart.runtime.invocation import module_command
-from blackstart.twin import hardware
-from blackstart.twin.blocks import BlockCache, Key
-from blackstart.twin.boot import Boot, Expected, twin_target
-from blackstart.twin.comparison import Baseline
-from blackstart.twin.host import describe
-from blackstart.twin.machine import Machine, Plan
-from blackstart.twin.reader import Reader
 from tests import programs
 
 TIMEOUT_S = 900.0

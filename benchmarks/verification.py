@@ -30,12 +30,12 @@ import results
 import testinfra
 from loopback_hosts import Hosts, listening
 
-from blackstart.collect.host.boot import DEADLINE_S, SECTIONS, HostBoots
 from blackstart.drivers.sections import build_script
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import AT_ONCE
+from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, HostBoots
 
 ONE_BY_ONE = 1
 """Hosts that pytest-testinfra is asked of: its time grows with their number alone."""

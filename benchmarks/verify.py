@@ -25,12 +25,12 @@ from typing import Any, NamedTuple
 import profiles
 import results
 
-from blackstart.collect.host.boot import SECTIONS
 from blackstart.connect.locate import location_of
 from blackstart.drivers.sections import build_script
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login
+from blackstart.observe.collect.host.boot import SECTIONS
 from blackstart.secrets import resolve_path
 
 ROUNDS = 3

@@ -30,9 +30,9 @@ SHARED = 20.0
 """Real hosts have processors of their own; these share the ones of this computer."""
 os.environ["BLACKSTART_SLOWNESS"] = str(SHARED)  # before the import of what it scales
 
-from blackstart.collect.looking import HOSTS, take_snapshots  # noqa: E402
 from blackstart.connect.wiring import connect  # noqa: E402
 from blackstart.model.inventory import Inventory  # noqa: E402
+from blackstart.observe.collect.looking import HOSTS, take_snapshots  # noqa: E402
 from blackstart.plugin.engine import START, Client, read_site_on_workers  # noqa: E402
 
 BOUND_S = 120.0

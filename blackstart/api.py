@@ -1,32 +1,48 @@
 """The public names of ``blackstart``, for scenarios and custom faults."""
 
-from blackstart.drill import Drill
-from blackstart.errors import Unproven
-from blackstart.faults.base import FaultPlan
-from blackstart.faults.clock import step_clock
-from blackstart.faults.cold_start import cold_start
-from blackstart.faults.containers_lost import remove_compose_containers
-from blackstart.faults.cpu_load import load_cpu
-from blackstart.faults.dhcp_outage import stop_dhcp_until_leases_expire
-from blackstart.faults.disk import fill_disk
-from blackstart.faults.guest_reboot import reboot_guest
-from blackstart.faults.guest_stop import stop_guest
-from blackstart.faults.hard_reset import hard_reset
-from blackstart.faults.image_sync import MaasImageImportFinished, sync_maas_images
-from blackstart.faults.lease_renewal import renew_all_leases, renew_lease
-from blackstart.faults.memory import fill_memory, fill_memory_until_oom
-from blackstart.faults.nas import block_ports_on_nas, stop_nas_file_server, unexport_nas_shares
-from blackstart.faults.nas_cut_off import cut_off_from_nas
-from blackstart.faults.oom_kill import oom_kill
-from blackstart.faults.own import custom_fault
-from blackstart.faults.packet_loss import lose_packets
-from blackstart.faults.pressed_sync import sync_maas_images_under_memory_pressure
-from blackstart.faults.reboot import has_booted, power_cut, reboot
-from blackstart.faults.service import restart_service
-from blackstart.faults.service_kill import kill_service
-from blackstart.faults.service_stop import stop_service
-from blackstart.faults.service_target import kill_unit, restart_unit, stop_unit
-from blackstart.invariants import (
+from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
+from blackstart.copies.rehearsal.faults import restore_and_start_guests
+from blackstart.copies.rehearsal.file_invariants import files_restored
+from blackstart.copies.rehearsal.file_restore import FileRestoreMonitor, restore_files
+from blackstart.copies.rehearsal.invariants import (
+    restored_guests_healthy,
+    restored_guests_isolated,
+    restored_guests_survive_upgrade,
+)
+from blackstart.copies.rehearsal.model import RestoreBatch
+from blackstart.copies.rehearsal.upgrade import RestoredGuestUpgrader
+from blackstart.drills.engine import Drill
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.clock import step_clock
+from blackstart.drills.faults.cold_start import cold_start
+from blackstart.drills.faults.containers_lost import remove_compose_containers
+from blackstart.drills.faults.cpu_load import load_cpu
+from blackstart.drills.faults.dhcp_outage import stop_dhcp_until_leases_expire
+from blackstart.drills.faults.disk import fill_disk
+from blackstart.drills.faults.guest_reboot import reboot_guest
+from blackstart.drills.faults.guest_stop import stop_guest
+from blackstart.drills.faults.hard_reset import hard_reset
+from blackstart.drills.faults.image_sync import MaasImageImportFinished, sync_maas_images
+from blackstart.drills.faults.lease_renewal import renew_all_leases, renew_lease
+from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
+from blackstart.drills.faults.nas import (
+    block_ports_on_nas,
+    stop_nas_file_server,
+    unexport_nas_shares,
+)
+from blackstart.drills.faults.nas_cut_off import cut_off_from_nas
+from blackstart.drills.faults.oom_kill import oom_kill
+from blackstart.drills.faults.own import custom_fault
+from blackstart.drills.faults.packet_loss import lose_packets
+from blackstart.drills.faults.power_history import play_power_events
+from blackstart.drills.faults.pressed_sync import sync_maas_images_under_memory_pressure
+from blackstart.drills.faults.reboot import has_booted, power_cut, reboot
+from blackstart.drills.faults.service import restart_service
+from blackstart.drills.faults.service_kill import kill_service
+from blackstart.drills.faults.service_stop import stop_service
+from blackstart.drills.faults.service_target import kill_unit, restart_unit, stop_unit
+from blackstart.drills.faults.ups_shutdown import ups_shutdown
+from blackstart.drills.invariants import (
     addresses_stable,
     alert_fires,
     boot_order_as_predicted,
@@ -46,7 +62,8 @@ from blackstart.invariants import (
     services_answer,
     virtual_addresses_held,
 )
-from blackstart.invariants.base import DrillEvidence, Invariant
+from blackstart.drills.invariants.base import DrillEvidence, Invariant
+from blackstart.errors import Unproven
 from blackstart.model.boot_schedule import BootPrediction
 from blackstart.model.hosting import other_name_servers
 from blackstart.model.inventory import Inventory
@@ -65,19 +82,6 @@ from blackstart.model.service_units import (
     MAAS_UNITS,
 )
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.power.faults import play_power_events
-from blackstart.power.ups_shutdown import ups_shutdown
-from blackstart.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.rehearsal.faults import restore_and_start_guests
-from blackstart.rehearsal.file_invariants import files_restored
-from blackstart.rehearsal.file_restore import FileRestoreMonitor, restore_files
-from blackstart.rehearsal.invariants import (
-    restored_guests_healthy,
-    restored_guests_isolated,
-    restored_guests_survive_upgrade,
-)
-from blackstart.rehearsal.model import RestoreBatch
-from blackstart.rehearsal.upgrade import RestoredGuestUpgrader
 
 __all__ = [
     "COROSYNC_UNITS",

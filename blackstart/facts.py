@@ -1,7 +1,6 @@
 """The public types of the facts that checks and invariants receive."""
 
 from blackstart.checking.clusters import ClusterViewsByHost
-from blackstart.hoststate.model import HostState
 from blackstart.model.boot_graph import BootGraph, BootGraphPartKind
 from blackstart.model.cluster import Cluster
 from blackstart.model.dhcp_facts import DhcpFacts
@@ -61,8 +60,14 @@ from blackstart.model.readiness import (
     LibvirtResource,
     PveConfigBackup,
 )
-from blackstart.power.forecast import PowerForecast
-from blackstart.upgrades.pending import PackageChange, PendingUpgrade, UpgradePlan, UsedModule
+from blackstart.observe.hoststate.model import HostState
+from blackstart.predict.power.forecast import PowerForecast
+from blackstart.predict.upgrades.pending import (
+    PackageChange,
+    PendingUpgrade,
+    UpgradePlan,
+    UsedModule,
+)
 
 __all__ = [
     "AddressBoundService",

@@ -212,5 +212,5 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 def _may_ping() -> Generator[None]:
     """Choose the same probes for every user."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("blackstart.probes.icmp.may_ping", lambda: True)
+        patch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: True)
         yield

@@ -48,8 +48,8 @@ PRODUCT = (
     *(
         "blackstart.api",
         "blackstart.connect.wiring",
-        "blackstart.rack.location",
-        "blackstart.rack.status",
+        "blackstart.practice.rack.location",
+        "blackstart.practice.rack.status",
     ),
     *(
         ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
@@ -192,7 +192,7 @@ def _compile_in_background() -> None:
 def _prepare_simulation() -> None:
     """Compile the patterns with which simulated hosts parse commands."""
     with suppress(Exception):  # the fork that needs them reports the error
-        lines = import_module("blackstart.simulation.lines")
+        lines = import_module("blackstart.practice.simulation.lines")
         lines.builtin_command_patterns()
         lines.example_patterns()
 

@@ -8,9 +8,6 @@ import pytest
 
 from blackstart.checking import expect, value_of
 from blackstart.checking.accepting import omit_accepted_unless_all
-from blackstart.clusters.kinds import proxmox
-from blackstart.clusters.rules import Damage, MemberLossOutcome, Ruling, join_names, rulings_for
-from blackstart.clusters.software import describe_unjudged
 from blackstart.model.act import REBOOT, Act
 from blackstart.model.cluster import Cluster, View
 from blackstart.model.facts import SiteFacts
@@ -19,6 +16,15 @@ from blackstart.model.impact import impact
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.redundancy import GROUP, NEVER_DOWN, declared_guest_clusters
+from blackstart.observe.clusters.kinds import proxmox
+from blackstart.observe.clusters.rules import (
+    Damage,
+    MemberLossOutcome,
+    Ruling,
+    join_names,
+    rulings_for,
+)
+from blackstart.observe.clusters.software import describe_unjudged
 
 ClusterViewsByHost = Mapping[str, Observed[View]]
 """The type of the ``cluster_views`` fixture."""

@@ -14,8 +14,6 @@ from blackstart.checking.guests import (
     storage_definitions,
     volumes_needed_to_start,
 )
-from blackstart.clusters.kinds.proxmox import cluster_from_api, proxmox_cluster_of_node
-from blackstart.clusters.rules import Ruling, can_lose
 from blackstart.errors import Unproven
 from blackstart.model.cluster import Cluster
 from blackstart.model.facts import ProxmoxClusterFacts, SiteFacts
@@ -23,6 +21,8 @@ from blackstart.model.guest_network import nic_bridges
 from blackstart.model.guest_volumes import mapped_devices, parse_property_string
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, ProxmoxGuest
+from blackstart.observe.clusters.kinds.proxmox import cluster_from_api, proxmox_cluster_of_node
+from blackstart.observe.clusters.rules import Ruling, can_lose
 
 
 def _status_from_api(proxmox: ProxmoxFacts, facts: SiteFacts) -> ProxmoxClusterFacts:

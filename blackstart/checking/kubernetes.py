@@ -13,14 +13,14 @@ import pytest
 
 from blackstart.checking import BootFactsByHost, expect, value_of
 from blackstart.errors import Unproven
-from blackstart.hoststate.agent.behaviour_processes import generalise
-from blackstart.hoststate.agent.mounts import is_below
-from blackstart.hoststate.agent.walk import SCRATCH
-from blackstart.hoststate.kubernetes.model import Kubernetes, Pod, PodContainer, is_platform
-from blackstart.hoststate.kubernetes.views import clusters_in, with_guests
-from blackstart.hoststate.model import HostState
 from blackstart.linux import databases
 from blackstart.model.cause import needs_root_cause
+from blackstart.observe.hoststate.agent.behaviour_processes import generalise
+from blackstart.observe.hoststate.agent.mounts import is_below
+from blackstart.observe.hoststate.agent.walk import SCRATCH
+from blackstart.observe.hoststate.kubernetes.model import Kubernetes, Pod, PodContainer, is_platform
+from blackstart.observe.hoststate.kubernetes.views import clusters_in, with_guests
+from blackstart.observe.hoststate.model import HostState
 
 LISTED_AFTER_S = 120
 """How long a node may take to list an image that it has pulled."""

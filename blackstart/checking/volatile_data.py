@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from blackstart.checking import value_of
-from blackstart.hoststate.agent.mounts import is_below
-from blackstart.hoststate.model import Directory
-from blackstart.hoststate.subjects.directories import LEAST_FILES
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_units import CUSTOM_UNIT_DIRECTORIES, Unit
 from blackstart.model.host_unsaved import VolatileDirectory
+from blackstart.observe.hoststate.agent.mounts import is_below
+from blackstart.observe.hoststate.model import Directory
+from blackstart.observe.hoststate.subjects.directories import LEAST_FILES
 
 REWRITTEN_S = 600.0
 """Files that are all younger than this, in a service that is far older, are rewritten regularly."""

@@ -20,25 +20,6 @@ from blackstart.cli.discover_hosts import (
 )
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default
-from blackstart.collect.here import local_interface_to
-from blackstart.discover.compare import Entries, find_missing_entries, render_comparison
-from blackstart.discover.document import (
-    NO_HOSTS,
-    MaasFound,
-    render_cluster_inventory,
-    render_hosts_inventory,
-    render_maas_inventory,
-    render_proxmox_inventory,
-)
-from blackstart.discover.entrance import Entrance, maas_url, parse_proxmox_url
-from blackstart.discover.guests import proposed_guests
-from blackstart.discover.hosts import Hosts
-from blackstart.discover.maas_services import find_maas_services
-from blackstart.discover.members import Access
-from blackstart.discover.merge import add_missing_entries
-from blackstart.discover.naming import one_line
-from blackstart.discover.neighbours import hosts_with_arp_addresses, with_arp_addresses
-from blackstart.discover.unread import find_unread_guests
 from blackstart.drivers.maas.api import MaasApi, parse_key
 from blackstart.drivers.maas.driver import Maas
 from blackstart.drivers.names import DnsLookup
@@ -61,6 +42,25 @@ from blackstart.model.parts import fingerprint as plain
 from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
 from blackstart.model.text import count
+from blackstart.observe.collect.here import local_interface_to
+from blackstart.observe.discover.compare import Entries, find_missing_entries, render_comparison
+from blackstart.observe.discover.document import (
+    NO_HOSTS,
+    MaasFound,
+    render_cluster_inventory,
+    render_hosts_inventory,
+    render_maas_inventory,
+    render_proxmox_inventory,
+)
+from blackstart.observe.discover.entrance import Entrance, maas_url, parse_proxmox_url
+from blackstart.observe.discover.guests import proposed_guests
+from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.discover.maas_services import find_maas_services
+from blackstart.observe.discover.members import Access
+from blackstart.observe.discover.merge import add_missing_entries
+from blackstart.observe.discover.naming import one_line
+from blackstart.observe.discover.neighbours import hosts_with_arp_addresses, with_arp_addresses
+from blackstart.observe.discover.unread import find_unread_guests
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.secrets import resolve
 from blackstart.ui.output import new_file, write_atomically, write_new

@@ -13,9 +13,6 @@ from typing import NamedTuple
 import click
 
 from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
-from blackstart.collect.here import describe_local_machine
-from blackstart.collect.host.survey import survey_host
-from blackstart.collect.name_round import PAUSE_S
 from blackstart.connect.access import (
     LOCAL,
     SudoLogin,
@@ -25,10 +22,6 @@ from blackstart.connect.access import (
     ssh_target,
     sudo_login,
 )
-from blackstart.discover.entrance import Entrance, parse_libvirt_url, parse_ssh_destination
-from blackstart.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
-from blackstart.discover.neighbours import resolvers_in_guests
-from blackstart.discover.served import DNS_PORT, is_dns_name
 from blackstart.drivers import known_addresses
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather, observe
@@ -58,6 +51,13 @@ from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.observed import Observed, unknown_fact
 from blackstart.model.ssh_access import ssh_command
 from blackstart.model.survey import Survey
+from blackstart.observe.collect.here import describe_local_machine
+from blackstart.observe.collect.host.survey import survey_host
+from blackstart.observe.collect.name_round import PAUSE_S
+from blackstart.observe.discover.entrance import Entrance, parse_libvirt_url, parse_ssh_destination
+from blackstart.observe.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
+from blackstart.observe.discover.neighbours import resolvers_in_guests
+from blackstart.observe.discover.served import DNS_PORT, is_dns_name
 from blackstart.pace import paced
 
 WORKERS = 64

@@ -22,10 +22,6 @@ from blackstart.loader.inventory import load
 from blackstart.model.consent_hint import SUGGESTED_TERM
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
-from blackstart.monitoring import notify as telling
-from blackstart.monitoring import publish as monitoring
-from blackstart.monitoring.notify import DRILLS as REAL_DRILLS
-from blackstart.monitoring.notify import drills_directory
 from blackstart.plugin.settings import read_settings
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import truncate_lines
@@ -38,16 +34,20 @@ from blackstart.runtime.invocation import (
     pytest_command,
 )
 from blackstart.runtime.location import HERE, Location, give_to_caller
+from blackstart.runtime.permissions import private_umask
 from blackstart.runtime.shipped import (
     PACKAGE,
     resolve_test_argument,
     shipped_module_name,
     short_path,
 )
-from blackstart.safety.private import private_umask
 from blackstart.ui.console import Console
 from blackstart.ui.heartbeat import Heartbeat
 from blackstart.ui.terminal import echo, print_line
+from blackstart.verify.automation import notify as telling
+from blackstart.verify.automation import publish as monitoring
+from blackstart.verify.automation.notify import DRILLS as REAL_DRILLS
+from blackstart.verify.automation.notify import drills_directory
 
 RESULTS = Path("reports/results")
 LOG = Path("reports/drill.log")

@@ -36,7 +36,7 @@ from blackstart.reports.findings.table import (
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
-from blackstart.verification.recall import open_fault_findings, repair_step
+from blackstart.verify.verification.recall import open_fault_findings, repair_step
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])
@@ -130,9 +130,9 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
     A lost item is no longer expected once its finding is closed. A check that still
     fails opens its finding again.
     """
-    from blackstart.monitoring.publish import publish_results
-    from blackstart.verification.record import findings_file_of_host
-    from blackstart.verification.services import services_to_ask
+    from blackstart.verify.automation.publish import publish_results
+    from blackstart.verify.verification.record import findings_file_of_host
+    from blackstart.verify.verification.services import services_to_ask
 
     inventory = None if hosts else load(Path(inventory_file))
     now = datetime.now(UTC)
@@ -176,8 +176,8 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
     A marked finding is a warning until a drill of the same fault and target passes.
     """
     from blackstart.connect.wiring import connect
-    from blackstart.monitoring.publish import publish_results
-    from blackstart.verification.record import SiteRecord
+    from blackstart.verify.automation.publish import publish_results
+    from blackstart.verify.verification.record import SiteRecord
 
     inventory = load(Path(inventory_file))
     book = load_current_findings(drills, inventory.site, inventory)

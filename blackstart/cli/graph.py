@@ -14,19 +14,19 @@ import click
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
-from blackstart.forecast.boot_inputs import boot_inputs_of
-from blackstart.forecast.collect import calculate_expectation, read_boots
-from blackstart.forecast.model import Occasion
-from blackstart.graph.build import boot_graph
-from blackstart.graph.observed import ObservedServices
-from blackstart.graph.outlook import analyse_boot_graph
-from blackstart.hoststate.startup.survey import survey_orderings, survey_states
 from blackstart.loader.inventory import load
 from blackstart.model.act import COLD_START
 from blackstart.model.applicability import not_applicable_reasons
 from blackstart.model.finding import valid_acceptances
 from blackstart.model.inventory import Inventory
 from blackstart.model.races import RACES
+from blackstart.observe.hoststate.startup.survey import survey_orderings, survey_states
+from blackstart.predict.forecast.boot_inputs import boot_inputs_of
+from blackstart.predict.forecast.collect import calculate_expectation, read_boots
+from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.graph.build import boot_graph
+from blackstart.predict.graph.observed import ObservedServices
+from blackstart.predict.graph.outlook import analyse_boot_graph
 from blackstart.reports.boot_graph.outlook import outlook_as_json, print_outlook
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.findings.book import Book, findings_file, read

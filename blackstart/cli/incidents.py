@@ -15,23 +15,23 @@ import click
 from blackstart.cli.options import JSON_PRINTED, inventory_option
 from blackstart.cli.site import Fallback, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
+from blackstart.drills.safety.lease import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.replay import report as told
-from blackstart.replay.bench import RackBench
-from blackstart.replay.judging import Outcome, evaluate_replay
-from blackstart.replay.known import Known
-from blackstart.replay.loading import Case, cases, load_all, select_cases
-from blackstart.replay.records import Records, digest
-from blackstart.replay.run import Replay
-from blackstart.replay.scoring import Score, score
+from blackstart.practice.replay import report as told
+from blackstart.practice.replay.bench import RackBench
+from blackstart.practice.replay.judging import Outcome, evaluate_replay
+from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.loading import Case, cases, load_all, select_cases
+from blackstart.practice.replay.records import Records, digest
+from blackstart.practice.replay.run import Replay
+from blackstart.practice.replay.scoring import Score, score
 from blackstart.reports.addresses import WIDE
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.shipped import PACKAGE, resolve_shipped
 from blackstart.runtime.signals import signals_as_interrupts
-from blackstart.safety.lease import hold_site_lock, lease_directory
 from blackstart.ui.console import Console
 
 CODE = (PACKAGE, PACKAGE / "checks", PACKAGE / "scenarios")

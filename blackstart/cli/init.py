@@ -18,7 +18,7 @@ from blackstart.runtime.shipped import PACKAGE, resolve_shipped
 from blackstart.ui.console import Console
 from blackstart.ui.terminal import print_lines
 
-STARTER = PACKAGE / "starter"
+STARTER = PACKAGE / "cli/starter"
 SITE = Path("inventory/site.yaml")
 SCHEMA = SITE.with_name("schema.json")
 NIGHTLY = Path(".github/workflows/checks.yaml")

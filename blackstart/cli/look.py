@@ -9,8 +9,6 @@ import click
 
 from blackstart._compat.table import FIXTURES
 from blackstart.cli.options import INVENTORY
-from blackstart.collect.host.boot import SECTIONS
-from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.drivers.hypervisors import OVER_SSH, ssh_driver_of
@@ -19,9 +17,11 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.document import did_you_mean
 from blackstart.model.subjects import hosts_with_ssh_login
+from blackstart.observe.collect.host.boot import SECTIONS
+from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.pace import paced
+from blackstart.predict.upgrades import collect as due
 from blackstart.runtime.shipped import PACKAGE
-from blackstart.upgrades import collect as due
 
 TIMEOUT_S = paced(45.0)
 UNNAMED = "CHECK"

@@ -58,7 +58,7 @@ _MODULES = {
     "explain": "blackstart.cli.verify",
     "halt": "blackstart.cli.recover",
     "resume": "blackstart.cli.recover",
-    "rack": "blackstart.rack.cli",
+    "rack": "blackstart.practice.rack.cli",
 }
 COMMANDS: Mapping[str, tuple[str, str]] = {
     name: (_MODULES.get(name, f"blackstart.cli.{name}"), summary)

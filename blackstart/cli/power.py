@@ -10,18 +10,18 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
-from blackstart.collect.looking import HOSTS, READINESS, require_snapshots
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.model.verdict import Verdict
-from blackstart.power import page
-from blackstart.power import report as text
-from blackstart.power.collect import reread_timed_out
-from blackstart.power.forecast import NO_UPS, PowerForecast, site_forecast
-from blackstart.power.picture import render_svg_file
+from blackstart.observe.collect.looking import HOSTS, READINESS, require_snapshots
+from blackstart.predict.power import page
+from blackstart.predict.power import report as text
+from blackstart.predict.power.collect import reread_timed_out
+from blackstart.predict.power.forecast import NO_UPS, PowerForecast, site_forecast
+from blackstart.predict.power.picture import render_svg_file
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically

@@ -14,7 +14,11 @@ from blackstart.cli.options import INVENTORY, drills_option
 from blackstart.cli.site import RACK_SITE, is_given
 from blackstart.connect.locate import enter_location, location_of
 from blackstart.connect.wiring import connect
-from blackstart.drill.recover import Recovered, Recovering
+from blackstart.drills.engine.recover import Recovered, Recovering
+from blackstart.drills.safety.halt import halt as halt_site
+from blackstart.drills.safety.halt import resume as resume_site
+from blackstart.drills.safety.lease import lease_directory
+from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
@@ -23,10 +27,6 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.location import Location
-from blackstart.safety.halt import halt as halt_site
-from blackstart.safety.halt import resume as resume_site
-from blackstart.safety.lease import lease_directory
-from blackstart.safety.open_faults import find_open_faults, open_faults_of_other_sites
 from blackstart.ui.output import BackgroundPrinter
 
 DRILLS = drills_option(

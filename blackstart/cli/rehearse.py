@@ -20,25 +20,9 @@ from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
-from blackstart.drivers.base import Site
-from blackstart.errors import DriverError, JournalError, Unproven, UsageError
-from blackstart.forecast.boot_inputs import boot_inputs_and_readiness
-from blackstart.forecast.collect import calculate_expectation
-from blackstart.forecast.expectation import Expectation
-from blackstart.forecast.model import Occasion
-from blackstart.graph.build import boot_graph
-from blackstart.graph.builder import BootInputs
-from blackstart.loader.inventory import load
-from blackstart.model.boot_graph import BootGraph
-from blackstart.model.document import did_you_mean
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.verdict import Verdict, worst
-from blackstart.monitoring.notify import DRILLS, list_journal_files
-from blackstart.rehearsal.collect import points_to_restore
-from blackstart.rehearsal.model import Refused, RehearsalPlan, RestoreBatch
-from blackstart.rehearsal.planner import (
+from blackstart.copies.rehearsal.collect import points_to_restore
+from blackstart.copies.rehearsal.model import Refused, RehearsalPlan, RestoreBatch
+from blackstart.copies.rehearsal.planner import (
     boot_order,
     capacity_errors,
     free_ids,
@@ -47,7 +31,7 @@ from blackstart.rehearsal.planner import (
     points_surviving_host_loss,
     possible_dependencies,
 )
-from blackstart.rehearsal.report import (
+from blackstart.copies.rehearsal.report import (
     coverage_document,
     plan_as_json,
     print_plan,
@@ -59,15 +43,31 @@ from blackstart.rehearsal.report import (
     upgrade_outcomes,
     upgrades_document,
 )
+from blackstart.drivers.base import Site
+from blackstart.errors import DriverError, JournalError, Unproven, UsageError
+from blackstart.loader.inventory import load
+from blackstart.model.boot_graph import BootGraph
+from blackstart.model.document import did_you_mean
+from blackstart.model.facts import SiteFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.verdict import Verdict, worst
+from blackstart.predict.forecast.boot_inputs import boot_inputs_and_readiness
+from blackstart.predict.forecast.collect import calculate_expectation
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.graph.build import boot_graph
+from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
+from blackstart.predict.upgrades.model import Upgrade
+from blackstart.predict.upgrades.pending import DAY_S, OLDEST_DAYS
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.earlier import past_drills
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.shipped import shipped_argument
 from blackstart.ui.output import console, write_atomically
-from blackstart.upgrades.collect_guest import read_guest_upgrade
-from blackstart.upgrades.model import Upgrade
-from blackstart.upgrades.pending import DAY_S, OLDEST_DAYS
+from blackstart.verify.automation.notify import DRILLS, list_journal_files
 
 REPORTS = Path("reports")
 SCENARIO, LOST = "scenarios/test_restore.py", "scenarios/test_node_lost.py"

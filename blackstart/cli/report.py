@@ -10,12 +10,12 @@ import click
 
 from blackstart.loader.site_directory import find_site_directories
 from blackstart.model.inventory import Inventory
-from blackstart.monitoring.publish import read_status
 from blackstart.reports.drill.allure import render
 from blackstart.reports.history.record import history
 from blackstart.reports.history.status import Status
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
-from blackstart.safety.private import private_umask
+from blackstart.runtime.permissions import private_umask
+from blackstart.verify.automation.publish import read_status
 
 FOLDER = click.Path(file_okay=False, path_type=Path)
 

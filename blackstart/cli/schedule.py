@@ -18,9 +18,11 @@ from blackstart.cli.site import enter_site_directories
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.quantities import parse_duration
-from blackstart.monitoring import systemd
-from blackstart.monitoring.outlook import next_drill_time, read_outlook
-from blackstart.monitoring.schedule import (
+from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.signals import run_forwarding_signals
+from blackstart.verify.automation import systemd
+from blackstart.verify.automation.outlook import next_drill_time, read_outlook
+from blackstart.verify.automation.schedule import (
     MAX_DELAY_S,
     PREFIX,
     Pause,
@@ -32,9 +34,7 @@ from blackstart.monitoring.schedule import (
     reject_environment_secrets,
     unit_name,
 )
-from blackstart.monitoring.schedule_result import delete_outcome, outcome_since, save_outcome
-from blackstart.runtime.invocation import blackstart_command
-from blackstart.runtime.signals import run_forwarding_signals
+from blackstart.verify.automation.schedule_result import delete_outcome, outcome_since, save_outcome
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
 OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
@@ -241,8 +241,8 @@ def remove(name: str) -> None:
 def run(name: str, timed: bool) -> None:
     """Run a schedule's drill now, attended. The exit code is that of the drill."""
     from blackstart.model.verdict import Verdict
-    from blackstart.monitoring import notify
-    from blackstart.monitoring.message import compose_message
+    from blackstart.verify.automation import notify
+    from blackstart.verify.automation.message import compose_message
 
     stored = read_schedule(systemd.unit_files(unit_name(name))[0])
     now = datetime.now(UTC)
@@ -278,8 +278,8 @@ def run(name: str, timed: bool) -> None:
 
 def _record_missed_run(stored: Schedule, noticed: datetime, reason: str) -> None:
     """Record a missed run beside the drills. Errors are printed, so that it is still notified."""
-    from blackstart.monitoring.notify import drills_directory
     from blackstart.reports.history.record import Missed, note_missed
+    from blackstart.verify.automation.notify import drills_directory
 
     missed = Missed(schedule=stored.name, seen=noticed, why=reason)
     try:

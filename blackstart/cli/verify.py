@@ -31,7 +31,6 @@ from blackstart.model.finding import (
     Finding,
 )
 from blackstart.model.inventory import Inventory
-from blackstart.monitoring import publish as monitoring
 from blackstart.reports import verify as result
 from blackstart.reports.drill.terminal import label_style
 from blackstart.runtime.directories import VERIFIED, site_path
@@ -40,18 +39,19 @@ from blackstart.runtime.shipped import short_path
 from blackstart.ui.console import Console
 from blackstart.ui.output import console, new_file, write_new
 from blackstart.ui.terminal import echo, print_line
-from blackstart.verification.checks import (
+from blackstart.verify.automation import publish as monitoring
+from blackstart.verify.verification.checks import (
     AFTER,
     BEFORE,
     NOT_BY_WORKERS,
     Target,
     find_checks,
 )
-from blackstart.verification.named import RECORDS
-from blackstart.verification.request import VerifyRequest
-from blackstart.verification.results import load_result
-from blackstart.verification.run import run_verify, save_result
-from blackstart.verification.status import OF_CHANGE, ONLY_OWN, result_file
+from blackstart.verify.verification.named import RECORDS
+from blackstart.verify.verification.request import VerifyRequest
+from blackstart.verify.verification.results import load_result
+from blackstart.verify.verification.run import run_verify, save_result
+from blackstart.verify.verification.status import OF_CHANGE, ONLY_OWN, result_file
 
 
 @click.command()

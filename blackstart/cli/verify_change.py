@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
+from blackstart.copies.twin.change.model import Change
 from blackstart.errors import UsageError
-from blackstart.twin.change.model import Change
 
 OPTIONS = (
     click.option(
@@ -89,8 +89,8 @@ def take_change(given: dict[str, Any], *, twin: bool, upgrade: bool) -> Change |
 
 
 def _check_before_boot(change: Change) -> None:
-    from blackstart.twin.change import sandbox
-    from blackstart.upgrades.registry import Reference
+    from blackstart.copies.twin.change import sandbox
+    from blackstart.predict.upgrades.registry import Reference
 
     for image in change.images:
         try:

@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.discover.hosts import HostFound
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.act import REBOOT, UPGRADE
 from blackstart.model.cause import Cause, no_systemd_cause
@@ -17,8 +16,9 @@ from blackstart.model.families import bracket_ipv6
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.observe.discover.hosts import HostFound
 from blackstart.runtime.invocation import program_command
-from blackstart.verification.named import Named
+from blackstart.verify.verification.named import Named
 
 FILES = (".yaml", ".yml", ".json", ".ini")
 OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"
@@ -47,7 +47,7 @@ def read_named(
         report_stale_address,
     )
     from blackstart.cli.logins import default_ssh_access
-    from blackstart.discover.document import render_hosts_inventory
+    from blackstart.observe.discover.document import render_hosts_inventory
 
     for text in hosts:
         if "/" in text or text.endswith(FILES):

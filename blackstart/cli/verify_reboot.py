@@ -9,18 +9,18 @@ from functools import cache, partial
 from pathlib import Path
 
 from blackstart.cli.verify_hosts import NoHostResponds
-from blackstart.clusters.merge import merge
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import in_background
 from blackstart.errors import Unproven, UsageError
-from blackstart.hoststate.waiting import boot_budget_s
 from blackstart.model.act import REBOOT, parse_act
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory, Node
+from blackstart.observe.clusters.merge import merge
+from blackstart.observe.hoststate.waiting import boot_budget_s
 from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
-from blackstart.verification.checks import Target
-from blackstart.verification.maintenance import (
+from blackstart.verify.verification.checks import Target
+from blackstart.verify.verification.maintenance import (
     POLL_S,
     neighbours_read_before,
     nodes_that_boot,
@@ -28,10 +28,10 @@ from blackstart.verification.maintenance import (
     wait_for_login,
     wait_for_reboot,
 )
-from blackstart.verification.memory import HostMemory
-from blackstart.verification.named import Named
-from blackstart.verification.outage import find_outages
-from blackstart.verification.record import SiteRecord
+from blackstart.verify.verification.memory import HostMemory
+from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.outage import find_outages
+from blackstart.verify.verification.record import SiteRecord
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
 EXPLAIN_S = 15.0

@@ -9,7 +9,7 @@ from blackstart.errors import UsageError
 from blackstart.model.act import Act
 from blackstart.model.inventory import Inventory
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.verification.request import Twins
+from blackstart.verify.verification.request import Twins
 
 __all__ = ["TwinOptions", "Twins", "boot_twins", "take_twin_options", "twin_options"]
 

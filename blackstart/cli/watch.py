@@ -24,29 +24,6 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login
 from blackstart.model.text import count
 from blackstart.model.verdict import Verdict
-from blackstart.monitoring import publish, systemd
-from blackstart.monitoring.message import Message
-from blackstart.monitoring.notify import DRILLS, send_message
-from blackstart.monitoring.schedule import cron_command, reject_environment_secrets
-from blackstart.monitoring.watch import reboots
-from blackstart.monitoring.watch.fingerprint import Fingerprint, read_fingerprints
-from blackstart.monitoring.watch.run import RunOptions, run_watch
-from blackstart.monitoring.watch.state import (
-    DECISION_WORDS,
-    DIRECTORY,
-    WatchState,
-    lock_state,
-    read_state,
-    state_file,
-)
-from blackstart.monitoring.watch.timer import (
-    find_site_of_timer,
-    install_watch_timer,
-    installed_directory,
-    watch_unit,
-)
-from blackstart.monitoring.watch.timing import DEFAULT_TIME, due_and_deadline, format_time, next_run
-from blackstart.monitoring.watch.twins import ALWAYS, POLICIES
 from blackstart.runtime.directories import site_path, using_directories
 from blackstart.runtime.invocation import blackstart_command, module_command
 from blackstart.runtime.signals import (
@@ -57,7 +34,35 @@ from blackstart.runtime.signals import (
 from blackstart.secrets import resolve
 from blackstart.ui.output import console
 from blackstart.ui.terminal import print_line
-from blackstart.verification.status import read_site_status
+from blackstart.verify.automation import publish, systemd
+from blackstart.verify.automation.message import Message
+from blackstart.verify.automation.notify import DRILLS, send_message
+from blackstart.verify.automation.schedule import cron_command, reject_environment_secrets
+from blackstart.verify.automation.watch import reboots
+from blackstart.verify.automation.watch.fingerprint import Fingerprint, read_fingerprints
+from blackstart.verify.automation.watch.run import RunOptions, run_watch
+from blackstart.verify.automation.watch.state import (
+    DECISION_WORDS,
+    DIRECTORY,
+    WatchState,
+    lock_state,
+    read_state,
+    state_file,
+)
+from blackstart.verify.automation.watch.timer import (
+    find_site_of_timer,
+    install_watch_timer,
+    installed_directory,
+    watch_unit,
+)
+from blackstart.verify.automation.watch.timing import (
+    DEFAULT_TIME,
+    due_and_deadline,
+    format_time,
+    next_run,
+)
+from blackstart.verify.automation.watch.twins import ALWAYS, POLICIES
+from blackstart.verify.verification.status import read_site_status
 
 F = TypeVar("F", bound=Callable[..., Any])
 SCHEDULE = click.option(
@@ -282,7 +287,7 @@ def serve(
     This needs no systemd. It verifies the site at startup, on schedule, and when a host has
     rebooted. The paths are / (the status page), /metrics and /health.
     """
-    from blackstart.monitoring.watch.server import serving_status
+    from blackstart.verify.automation.watch.server import serving_status
 
     file = Path(inventory_file).absolute()
     inventory = _load_real_site(file)

@@ -22,7 +22,7 @@ def location_of(inventory: Inventory) -> Location:
     """Return the location from which the inventory's site is reached."""
     if inventory.rack is None:
         return HERE
-    from blackstart.rack.location import RackLocation
+    from blackstart.practice.rack.location import RackLocation
 
     return RackLocation(inventory.rack)
 

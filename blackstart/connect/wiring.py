@@ -13,18 +13,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal
 
-from blackstart.clusters.read import ViewReader
-from blackstart.collect.census import take_census
-from blackstart.collect.circumstances import HostCircumstances
-from blackstart.collect.host.boot import OF_POWER, HostBoots
-from blackstart.collect.leases import try_leases
-from blackstart.collect.looking import find_silent_endpoints
-from blackstart.collect.offers import OfferListener
-from blackstart.collect.readiness import ReadinessCollector
-from blackstart.collect.site import SiteCollector
-from blackstart.collect.undeclared import WithUndeclared
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
-from blackstart.doctor.contacts import Contacts
+from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drivers.absent import NoClusterView
 from blackstart.drivers.base import (
     CommandRunner,
@@ -53,15 +43,25 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError
-from blackstart.hoststate.readers import guest_readers, host_readers
 from blackstart.model.census import Census, with_census_additions, with_hypervisors
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.placement import with_placement
 from blackstart.model.subjects import hosts_with_ssh_login
-from blackstart.monitors.reader import MonitorReader
+from blackstart.observe.clusters.read import ViewReader
+from blackstart.observe.collect.census import take_census
+from blackstart.observe.collect.circumstances import HostCircumstances
+from blackstart.observe.collect.host.boot import OF_POWER, HostBoots
+from blackstart.observe.collect.leases import try_leases
+from blackstart.observe.collect.looking import find_silent_endpoints
+from blackstart.observe.collect.offers import OfferListener
+from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.collect.site import SiteCollector
+from blackstart.observe.collect.undeclared import WithUndeclared
+from blackstart.observe.doctor.contacts import Contacts
+from blackstart.observe.hoststate.readers import guest_readers, host_readers
+from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import paced
-from blackstart.safety.deadman import DeadMen
 from blackstart.secrets import resolve, resolve_path
 
 Purpose = Literal["checks", "drills"]
@@ -373,8 +373,8 @@ def _create_probe_session(
     tunnels: Mapping[str, Tunnel],
     maas: Maas | None,
 ) -> ProbeSession:
-    from blackstart.probes.plan import probes_for
-    from blackstart.probes.runner import ProbeRunner
+    from blackstart.observe.probes.plan import probes_for
+    from blackstart.observe.probes.runner import ProbeRunner
 
     controllers = maas.controllers if maas is not None else None
     probes = probes_for(inventory, references.public_file_path, runner, tunnels, controllers)

@@ -526,7 +526,7 @@ class Site:
     poll_s: float = 1.0
     """Seconds between polls of the probes near the end of a wait for steady state."""
     state_readers: Mapping[str, Any] | None = None
-    """A ``hoststate.read.StateReader`` for each host that drills compare; ``None`` if simulated."""
+    """A ``observe.hoststate.read.StateReader`` for each host that drills compare; ``None`` if simulated."""
     guest_readers: Mapping[str, Any] | None = None
     """The same for guests without an ssh login, which are compared only if they can be entered."""
     offer_listener: EarlyOfferLook | None = None
@@ -536,7 +536,7 @@ class Site:
     cluster_views: ClusterViews | None = None
     """Reads the members of clusters; ``None`` if simulated."""
     monitors: Any = None
-    """A ``monitors.reader.MonitorReader``; ``None`` for twins and simulations."""
+    """A ``observe.monitors.reader.MonitorReader``; ``None`` for twins and simulations."""
     census: Census | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None

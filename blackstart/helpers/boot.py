@@ -16,8 +16,6 @@ from blackstart.checking.volatile import (
     paths_missing_at_boot,
 )
 from blackstart.checking.volatile_data import directories_lost_at_boot
-from blackstart.graph.cycles import BootDependencyCycle, find_boot_dependency_cycles
-from blackstart.graph.failures import shared_failure_domains
 from blackstart.model.host_acts import (
     commands_run_at_boot,
     find_boot_script_running,
@@ -51,6 +49,8 @@ from blackstart.model.host_units import (
     units_ordered_before,
 )
 from blackstart.model.next_kernel import next_kernel
+from blackstart.predict.graph.cycles import BootDependencyCycle, find_boot_dependency_cycles
+from blackstart.predict.graph.failures import shared_failure_domains
 
 __all__ = [
     "COMPETING_UNITS_BY_PORT",

@@ -19,13 +19,6 @@ from blackstart.checking.high_availability import (
     unshared_mount_points,
     would_migrate_guests_at_shutdown,
 )
-from blackstart.clusters.kinds.proxmox import proxmox_cluster_of_node
-from blackstart.clusters.rules import (
-    MemberLossOutcome,
-    find_cluster_problems,
-    label_fix_with_machine,
-    members_on_machines,
-)
 from blackstart.model.circumstances import restart_after_ha_error_command
 from blackstart.model.high_availability import (
     active_ha_guests,
@@ -35,6 +28,13 @@ from blackstart.model.high_availability import (
     why_survivors_would_not_fence,
 )
 from blackstart.model.redundancy import declared_guest_clusters, service_by_critical_guest
+from blackstart.observe.clusters.kinds.proxmox import proxmox_cluster_of_node
+from blackstart.observe.clusters.rules import (
+    MemberLossOutcome,
+    find_cluster_problems,
+    label_fix_with_machine,
+    members_on_machines,
+)
 
 __all__ = [
     "MemberLossOutcome",

@@ -26,8 +26,8 @@ from blackstart.model.cause import (
 )
 from blackstart.model.host_services import NEEDS_ROOT_REASON
 from blackstart.model.quantities import format_duration
+from blackstart.predict.upgrades.pending import abbreviate_names
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.upgrades.pending import abbreviate_names
 
 __all__ = [
     "APT_INSTALL_COMMAND",

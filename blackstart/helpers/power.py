@@ -1,14 +1,21 @@
 """Public helpers for UPS units and power failures."""
 
-from blackstart.power.forecast import (
+from blackstart.predict.power.forecast import (
     ForecastGap,
     PowerProblem,
     describe_gaps_by_reason,
     format_input_with_source,
 )
-from blackstart.power.readings import CYBERPOWER_DELAY_STEP_S, UpsReadings, parse_ups_reading
-from blackstart.power.remedies import MIN_ADVISED_POWER_CUT_WAIT_S, SHUTDOWN_HOOK_TIMEOUT_MARGIN_S
-from blackstart.power.setup import (
+from blackstart.predict.power.readings import (
+    CYBERPOWER_DELAY_STEP_S,
+    UpsReadings,
+    parse_ups_reading,
+)
+from blackstart.predict.power.remedies import (
+    MIN_ADVISED_POWER_CUT_WAIT_S,
+    SHUTDOWN_HOOK_TIMEOUT_MARGIN_S,
+)
+from blackstart.predict.power.setup import (
     NUT_DEFAULTS_S,
     SiteUpsUnits,
     describe_unsupported_ups_monitor,

@@ -1,6 +1,5 @@
 """Public helpers for fstab, mounts, devices and NAS hosts."""
 
-from blackstart.graph.spec import mount_server
 from blackstart.model.closed import is_nas_without_login, node_names_and_address
 from blackstart.model.mounting import (
     FSTAB_SYSTEMD_TARGETS,
@@ -37,6 +36,7 @@ from blackstart.model.mounting import (
     units_pulling_in_mount,
     visible_mount_at,
 )
+from blackstart.predict.graph.spec import mount_server
 
 __all__ = [
     "FSTAB_SYSTEMD_TARGETS",

@@ -6,8 +6,8 @@ from blackstart.model.versions import (
     version_sort_key,
     without_epoch,
 )
-from blackstart.upgrades.pending import NO_PACKAGE_MANAGER_REASON
-from blackstart.upgrades.releases import release_skipped_by_upgrade
+from blackstart.predict.upgrades.pending import NO_PACKAGE_MANAGER_REASON
+from blackstart.predict.upgrades.releases import release_skipped_by_upgrade
 
 __all__ = [
     "NO_PACKAGE_MANAGER_REASON",

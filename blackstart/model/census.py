@@ -1,7 +1,7 @@
 """Records the guests and mounts that the inventory omits, and adds them to the inventory.
 
 Leaving something out of the inventory must not improve a verdict, so checks and drills begin with a
-census (``blackstart.collect.census``). Nothing that it adds has a consent or a login.
+census (``blackstart.observe.collect.census``). Nothing that it adds has a consent or a login.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The records of redundancy: clusters, their members, and what moves between the members.
 
 A cluster is any group whose members back each other up, from the nodes of Proxmox VE to the disks
-of a mirror. These records name no vendor; ``blackstart.clusters`` fills and judges them.
+of a mirror. These records name no vendor; ``blackstart.observe.clusters`` fills and judges them.
 """
 
 from __future__ import annotations
@@ -291,7 +291,7 @@ class View(Record):
     """What one machine reports about the clusters to which it belongs.
 
     ``names`` are its host name and addresses. With an ``error``, the machine could not be read.
-    ``software`` names the further cluster software that it runs; see ``clusters.software``.
+    ``software`` names the further cluster software that it runs; see ``observe.clusters.software``.
     """
 
     clusters: tuple[Cluster, ...] = ()

@@ -1,4 +1,4 @@
-"""The dead-man timer on one host; ``blackstart.safety.deadman`` installs it there."""
+"""The dead-man timer on one host; ``blackstart.drills.safety.deadman`` installs it there."""
 
 from __future__ import annotations
 

@@ -86,24 +86,24 @@ _HOST: tuple[Kind, ...] = ("nodes", "guests")
 
 SHIPPED: Mapping[str, FaultKind] = {
     "reboot": FaultKind(
-        _NODE, reboots=True, fencing="orderly", reverted_by="blackstart.faults.reboot:reboot"
+        _NODE, reboots=True, fencing="orderly", reverted_by="blackstart.drills.faults.reboot:reboot"
     ),
     "power-cut": FaultKind(
         _NODE,
         needs="power-control",
         reboots=True,
-        reverted_by="blackstart.faults.reboot:power_cut",
+        reverted_by="blackstart.drills.faults.reboot:power_cut",
         parameters=(POWER_DURATION,),
     ),
     "hard-reset": FaultKind(
-        _NODE, reboots=True, reverted_by="blackstart.faults.hard_reset:hard_reset"
+        _NODE, reboots=True, reverted_by="blackstart.drills.faults.hard_reset:hard_reset"
     ),
     "cold-start": FaultKind(
         _NODE,
         needs="power-control",
         reboots=True,
         takes_all_down=True,
-        reverted_by="blackstart.faults.cold_start:cold_start",
+        reverted_by="blackstart.drills.faults.cold_start:cold_start",
         parameters=(POWER_DURATION,),
     ),
     "ups-shutdown": FaultKind(
@@ -112,18 +112,18 @@ SHIPPED: Mapping[str, FaultKind] = {
         reboots=True,
         stays_off=True,
         fencing="orderly",
-        reverted_by="blackstart.power.ups_shutdown:ups_shutdown",
+        reverted_by="blackstart.drills.faults.ups_shutdown:ups_shutdown",
     ),
     "power-history": FaultKind(
         _NODE,
         needs="out-of-band",
         reboots=True,
         takes_all_down=True,
-        reverted_by="blackstart.power.faults:PowerHistory",
+        reverted_by="blackstart.drills.faults.power_history:PowerHistory",
     ),
     "nas-stop": FaultKind(
         _NODE,
-        module="blackstart.faults.nas",
+        module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="server",
         fencing="never",
@@ -131,7 +131,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "nas-block": FaultKind(
         _NODE,
-        module="blackstart.faults.nas",
+        module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="server",
         fencing="never",
@@ -139,7 +139,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "nas-stale": FaultKind(
         _NODE,
-        module="blackstart.faults.nas",
+        module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="exports",
         fencing="never",
@@ -147,28 +147,28 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "memory": FaultKind(
         _HOST,
-        module="blackstart.faults.memory_fill",
+        module="blackstart.drills.faults.memory_fill",
         steps=(
-            "blackstart.faults.oom_victims:StartKilled",
-            "blackstart.faults.oom_restart:RestartKilled",
-            "blackstart.faults.oom_kill:OomKillProcess",
-            "blackstart.faults.oom_kill:ResetOomScore",
+            "blackstart.drills.faults.oom_victims:StartKilled",
+            "blackstart.drills.faults.oom_restart:RestartKilled",
+            "blackstart.drills.faults.oom_kill:OomKillProcess",
+            "blackstart.drills.faults.oom_kill:ResetOomScore",
         ),
         kills=True,
         parameters=(LOAD_DURATION, MEMORY_SHARE, UNITS),
     ),
     "service-restart": FaultKind(
         _HOST,
-        module="blackstart.faults.service_target",
+        module="blackstart.drills.faults.service_target",
         steps=(
-            "blackstart.faults.restore.steps:RestoreService",
-            "blackstart.faults.restore.stopped:ResumeRestartPolicy",
-            "blackstart.faults.container_steps:RestoreContainer",
+            "blackstart.drills.faults.restore.steps:RestoreService",
+            "blackstart.drills.faults.restore.stopped:ResumeRestartPolicy",
+            "blackstart.drills.faults.container_steps:RestoreContainer",
         ),
         parameters=(UNITS,),
     ),
     "service-stop": FaultKind(
-        _HOST, module="blackstart.faults.unit_hold", parameters=(DURATION, UNITS)
+        _HOST, module="blackstart.drills.faults.unit_hold", parameters=(DURATION, UNITS)
     ),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never", parameters=(DURATION,)),
     "containers-lost": FaultKind(
@@ -178,38 +178,42 @@ SHIPPED: Mapping[str, FaultKind] = {
         _GUEST,
         stops_guest=True,
         fencing="never",
-        reverted_by="blackstart.faults.guest_reboot:reboot_guest",
+        reverted_by="blackstart.drills.faults.guest_reboot:reboot_guest",
     ),
     "lease-renewal": FaultKind(
         _HOST,
-        steps=("blackstart.faults.address_restore:RestoreAddress",),
+        steps=("blackstart.drills.faults.address_restore:RestoreAddress",),
         needs="ssh",
         fencing="never",
-        reverted_by="blackstart.faults.lease_renewal:renew_lease",
+        reverted_by="blackstart.drills.faults.lease_renewal:renew_lease",
     ),
     # With memory pressure it also fills a node's memory.
     "image-sync": FaultKind(
         _HOST,
-        reverted_by="blackstart.faults.image_sync:sync_maas_images",
+        reverted_by="blackstart.drills.faults.image_sync:sync_maas_images",
         parameters=(MEMORY_SHARE,),
     ),
     "disk-fill": FaultKind(
-        _HOST, module="blackstart.faults.disk", parameters=(DURATION, DISK_SHARE)
+        _HOST, module="blackstart.drills.faults.disk", parameters=(DURATION, DISK_SHARE)
     ),
     "clock-step": FaultKind(
-        _NODE, module="blackstart.faults.clock", parameters=(DURATION, CLOCK_STEP)
+        _NODE, module="blackstart.drills.faults.clock", parameters=(DURATION, CLOCK_STEP)
     ),
-    "service-kill": FaultKind(_HOST, module="blackstart.faults.service_kill", parameters=(UNITS,)),
-    "cpu-load": FaultKind(_HOST, module="blackstart.faults.cpu_load", parameters=(LOAD_DURATION,)),
+    "service-kill": FaultKind(
+        _HOST, module="blackstart.drills.faults.service_kill", parameters=(UNITS,)
+    ),
+    "cpu-load": FaultKind(
+        _HOST, module="blackstart.drills.faults.cpu_load", parameters=(LOAD_DURATION,)
+    ),
     "packet-loss": FaultKind(
         _NODE,
-        module="blackstart.faults.packet_loss",
+        module="blackstart.drills.faults.packet_loss",
         cuts_network=True,
         parameters=(DURATION, LOSS, DELAY),
     ),
     "nas-cut-off": FaultKind(
         _HOST,
-        module="blackstart.faults.nas_cut_off",
+        module="blackstart.drills.faults.nas_cut_off",
         needs="shares",
         interrupts_shares="client",
         fencing="never",
@@ -220,11 +224,11 @@ SHIPPED: Mapping[str, FaultKind] = {
         beside=True,
         fencing="never",
         steps=(
-            "blackstart.rehearsal.steps:IsolateNetwork",
-            "blackstart.rehearsal.undo:RemoveNetwork",
-            "blackstart.rehearsal.steps:RestoreCopy",
-            "blackstart.rehearsal.steps:StartCopy",
-            "blackstart.rehearsal.undo:DestroyCopy",
+            "blackstart.copies.rehearsal.steps:IsolateNetwork",
+            "blackstart.copies.rehearsal.undo:RemoveNetwork",
+            "blackstart.copies.rehearsal.steps:RestoreCopy",
+            "blackstart.copies.rehearsal.steps:StartCopy",
+            "blackstart.copies.rehearsal.undo:DestroyCopy",
         ),
     ),
     "restore": FaultKind(
@@ -232,8 +236,8 @@ SHIPPED: Mapping[str, FaultKind] = {
         beside=True,
         fencing="never",
         steps=(
-            "blackstart.rehearsal.file_steps:RestoreFiles",
-            "blackstart.rehearsal.file_steps:RemoveFiles",
+            "blackstart.copies.rehearsal.file_steps:RestoreFiles",
+            "blackstart.copies.rehearsal.file_steps:RemoveFiles",
         ),
     ),
     "twin-snapshot": FaultKind(
@@ -241,12 +245,12 @@ SHIPPED: Mapping[str, FaultKind] = {
         fencing="never",
         has_drill=False,
         steps=(
-            "blackstart.twin.frozen.steps:TakeLvmSnapshot",
-            "blackstart.twin.frozen.steps:RemoveLvmSnapshot",
-            "blackstart.twin.frozen.steps:TakeZfsCheckpoint",
-            "blackstart.twin.frozen.steps:DiscardZfsCheckpoint",
-            "blackstart.twin.frozen.steps:TakeBtrfsSnapshots",
-            "blackstart.twin.frozen.steps:RemoveBtrfsSnapshots",
+            "blackstart.copies.twin.frozen.steps:TakeLvmSnapshot",
+            "blackstart.copies.twin.frozen.steps:RemoveLvmSnapshot",
+            "blackstart.copies.twin.frozen.steps:TakeZfsCheckpoint",
+            "blackstart.copies.twin.frozen.steps:DiscardZfsCheckpoint",
+            "blackstart.copies.twin.frozen.steps:TakeBtrfsSnapshots",
+            "blackstart.copies.twin.frozen.steps:RemoveBtrfsSnapshots",
         ),
     ),
 }

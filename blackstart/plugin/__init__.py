@@ -92,7 +92,7 @@ from blackstart.runtime.shipped import shipped_module_name
 from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
-    from blackstart.drill import Drill
+    from blackstart.drills.engine import Drill
     from blackstart.drivers.base import Site
     from blackstart.model.inventory import Inventory
     from blackstart.plugin.service_source import ServiceSource
@@ -287,8 +287,8 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             from blackstart.model.pacing import scale_for_slow_hosts
             from blackstart.runtime.invocation import pytest_command
             from blackstart.runtime.location import HERE
+            from blackstart.runtime.permissions import private_umask
             from blackstart.runtime.shipped import resolve_shipped
-            from blackstart.safety.private import private_umask
 
             twins = twin.drill_process_session() if given.twin else None
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
@@ -416,7 +416,7 @@ def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Ite
 def _parse_waivers(given: list[str]) -> dict[str, str]:
     if not given:
         return {}
-    from blackstart.safety.guard import check_waivers
+    from blackstart.drills.safety.guard import check_waivers
 
     parts = [text.partition("=") for text in given]
     waived = {name: reason.strip() for name, _, reason in parts}
@@ -556,7 +556,7 @@ def site(
 def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
     from blackstart.connect.locate import location_of
-    from blackstart.drill import Drill
+    from blackstart.drills.engine import Drill
     from blackstart.plugin.display import drill_observers
     from blackstart.plugin.drill_forecast import DrillForecaster
     from blackstart.plugin.last_reads import last_reads_of

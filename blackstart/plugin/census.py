@@ -91,7 +91,7 @@ def _checked_site(config: pytest.Config) -> Site | None:
 
 def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
     """Collect the snapshots for checks, on this computer or on the workers of ``--engine``."""
-    from blackstart.collect.looking import FACTS, take_snapshots
+    from blackstart.observe.collect.looking import FACTS, take_snapshots
 
     config = request.config
     site, engine = _checked_site(config), config.getoption("engine")
@@ -112,7 +112,7 @@ def read_cluster_views(
     request: pytest.FixtureRequest, inventory: Inventory
 ) -> tuple[Mapping[str, View], Sequence[Cluster]]:
     """Read each machine's view of its clusters, from here or from a worker of ``--engine``."""
-    from blackstart.clusters.read import ViewReader
+    from blackstart.observe.clusters.read import ViewReader
 
     config = request.config
     if config.getoption("no_requests", False):

@@ -19,7 +19,7 @@ from blackstart.ui.heartbeat import Heartbeat
 from blackstart.ui.streams import can_redraw
 
 if TYPE_CHECKING:
-    from blackstart.drill.observers import ObserverGroup
+    from blackstart.drills.engine.observers import ObserverGroup
     from blackstart.drivers.base import Clock
     from blackstart.reports.drill.summary import Summary
     from blackstart.ui.console import Console
@@ -193,7 +193,7 @@ def is_quiet(config: pytest.Config) -> bool:
 
 def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> ObserverGroup:
     """Return the observers of one drill: terminal output, evidence files, and Allure."""
-    from blackstart.drill.observers import ObserverGroup, Progress, Uncaptured
+    from blackstart.drills.engine.observers import ObserverGroup, Progress, Uncaptured
     from blackstart.plugin.unblocked import Unblocked
     from blackstart.reports.drill.allure_live import AllureObserver
     from blackstart.reports.drill.files import EvidenceFiles

@@ -13,21 +13,21 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from blackstart.collect.looking import HOSTS, READINESS, require_snapshots
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
-from blackstart.forecast.collect import Boots, calculate_expectation, read_boots
-from blackstart.forecast.expectation import Expectation
-from blackstart.forecast.model import Occasion, PastDrill, Score
-from blackstart.graph.builder import BootInputs, boot_inputs
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
+from blackstart.observe.collect.looking import HOSTS, READINESS, require_snapshots
 from blackstart.pace import paced
+from blackstart.predict.forecast.collect import Boots, calculate_expectation, read_boots
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.model import Occasion, PastDrill, Score
+from blackstart.predict.graph.builder import BootInputs, boot_inputs
 from blackstart.reports.drill.earlier import past_drills
 from blackstart.reports.drill.scoring import score_so_far
-from blackstart.safety.private import write_private
-from blackstart.safety.terms import Terms
+from blackstart.runtime.permissions import write_private
 
 PAST_BOOTS = "past-boots.json"
 """The file in a drill's directory that stores the past boots used for its forecast."""

@@ -17,10 +17,6 @@ from urllib.parse import urlsplit
 
 from distributed import CancelledError, Client, Future, KilledWorker, get_worker
 
-from blackstart.clusters.read import ViewReader, longest_read_s
-from blackstart.collect.activity import BATCH_TIMEOUT_S, read_activity
-from blackstart.collect.host.boot import HostBoots
-from blackstart.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, take_snapshots
 from blackstart.connect.wiring import connect
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
 from blackstart.model.cause import Cause
@@ -31,9 +27,13 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
 from blackstart.model.subjects import host_batch_count, hosts_with_ssh_login
+from blackstart.observe.clusters.read import ViewReader, longest_read_s
+from blackstart.observe.collect.activity import BATCH_TIMEOUT_S, read_activity
+from blackstart.observe.collect.host.boot import HostBoots
+from blackstart.observe.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, take_snapshots
 from blackstart.pace import paced
-from blackstart.upgrades.collect import LONGEST_S, read_pending_upgrades
-from blackstart.upgrades.pending import PendingUpgrade
+from blackstart.predict.upgrades.collect import LONGEST_S, read_pending_upgrades
+from blackstart.predict.upgrades.pending import PendingUpgrade
 
 PROTOCOLS = {"dask": "tcp", "dask+tls": "tls"}
 CONNECT_S = paced(15.0)

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import describe_error
-from blackstart.forecast.collect import calculate_expectation, read_boots
-from blackstart.forecast.expectation import Expectation
-from blackstart.forecast.model import Occasion
-from blackstart.graph.builder import boot_inputs
 from blackstart.model.act import parse_act
 from blackstart.model.applicability import not_applicable_reasons
 from blackstart.plugin.verify import report_step
+from blackstart.predict.forecast.collect import calculate_expectation, read_boots
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.graph.builder import boot_inputs
 from blackstart.reports.drill.earlier import past_drills
 from blackstart.runtime.redaction import mask
 

@@ -15,24 +15,24 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError
-from blackstart.faults.base import FaultPlan
-from blackstart.hoststate.changes import join_first_names
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
 from blackstart.model.questions import repeats_comparison
 from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.invocation import inventory_file, module_command
 from blackstart.runtime.signals import child_environment
-from blackstart.safety.terms import Terms
-from blackstart.verification.blockers import Blocker, drill_blockers
-from blackstart.verification.record import SiteRecord
-from blackstart.verification.status import read_site_status
+from blackstart.verify.verification.blockers import Blocker, drill_blockers
+from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.status import read_site_status
 
 TERMINAL = "/dev/tty"
 ANSWER_S = 300.0

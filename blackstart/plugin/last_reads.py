@@ -6,7 +6,7 @@ from types import ModuleType
 
 import pytest
 
-from blackstart.drill.last_reads import LastReads
+from blackstart.drills.engine.last_reads import LastReads
 from blackstart.drivers.base import Site
 from blackstart.model.site_kind import SiteKind
 from blackstart.runtime.shipped import shipped_module_name

@@ -14,7 +14,6 @@ from blackstart.plugin.census import read_cluster_views, read_site
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
-    from blackstart.hoststate.model import HostState
     from blackstart.model.boot_graph import BootGraph
     from blackstart.model.boot_schedule import BootPrediction
     from blackstart.model.cluster import Cluster, View
@@ -25,8 +24,9 @@ if TYPE_CHECKING:
     from blackstart.model.observed import Observed
     from blackstart.model.proxmox_facts import ProxmoxFacts
     from blackstart.model.readiness import HypervisorAndBmcFacts
-    from blackstart.power.forecast import PowerForecast
-    from blackstart.upgrades.pending import PendingUpgrade
+    from blackstart.observe.hoststate.model import HostState
+    from blackstart.predict.power.forecast import PowerForecast
+    from blackstart.predict.upgrades.pending import PendingUpgrade
 
 
 HOST_STATES = pytest.StashKey["dict[str, HostState]"]()
@@ -54,8 +54,8 @@ def raw_facts(looks: Mapping[str, Any]) -> Mapping[str, Any]:
 @pytest.fixture(scope="session")
 def facts(looks: Mapping[str, Any]) -> SiteFacts:
     """Return the current state of the site's nodes, guests and mounts."""
-    from blackstart.collect.looking import FACTS
     from blackstart.model.facts import SiteFacts
+    from blackstart.observe.collect.looking import FACTS
 
     found = looks[FACTS]
     if isinstance(found, DriverError):
@@ -66,7 +66,7 @@ def facts(looks: Mapping[str, Any]) -> SiteFacts:
 @pytest.fixture(scope="session")
 def host_boots(looks: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
     """Extract the boot facts. Projects override this released name."""
-    from blackstart.collect.looking import HOSTS
+    from blackstart.observe.collect.looking import HOSTS
 
     found: Mapping[str, HostBootFacts] | DriverError = looks[HOSTS]
     if isinstance(found, DriverError):
@@ -83,7 +83,7 @@ def host_boot_facts(host_boots: Mapping[str, HostBootFacts]) -> Mapping[str, Hos
 @pytest.fixture(scope="session")
 def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
     """Return what each host runs, answers and stores. Hosts that were not read are left out."""
-    from blackstart.verification.observe import read_states
+    from blackstart.verify.verification.observe import read_states
 
     if HOST_STATES in request.config.stash or request.config.getoption("engine"):
         return request.config.stash.get(HOST_STATES, {})
@@ -110,8 +110,8 @@ def clusters(
     request: pytest.FixtureRequest, inventory: Inventory, facts: SiteFacts
 ) -> tuple[Cluster, ...]:
     """Return the site's clusters, with the health of their members and the holders of roles."""
-    from blackstart.clusters.merge import merge
     from blackstart.model.cluster import CLUSTERS
+    from blackstart.observe.clusters.merge import merge
 
     merged = merge(inventory, *_survey(request, inventory), facts)
     if file := request.config.getoption("clusters_file", None):
@@ -130,7 +130,10 @@ def host_dues(
     request: pytest.FixtureRequest, inventory: Inventory, host_boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, PendingUpgrade]:
     """Read the pending upgrades. Projects override this released name."""
-    from blackstart.upgrades.collect import read_pending_upgrades, summarise_pending_upgrades
+    from blackstart.predict.upgrades.collect import (
+        read_pending_upgrades,
+        summarise_pending_upgrades,
+    )
 
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
     if engine is None:
@@ -155,8 +158,8 @@ def pending_upgrades(host_dues: Mapping[str, PendingUpgrade]) -> Mapping[str, Pe
 @pytest.fixture(scope="session")
 def readiness(looks: Mapping[str, Any]) -> HypervisorAndBmcFacts:
     """Extract the facts about hypervisors and BMCs. Projects override this released name."""
-    from blackstart.collect.looking import READINESS
     from blackstart.model.readiness import HypervisorAndBmcFacts
+    from blackstart.observe.collect.looking import READINESS
 
     found = looks.get(READINESS, HypervisorAndBmcFacts())
     if isinstance(found, DriverError):
@@ -203,8 +206,8 @@ def boot_graph(
     readiness: HypervisorAndBmcFacts,
 ) -> BootGraph:
     """Return the graph of the site's boot dependencies after a cold start."""
-    from blackstart.graph.build import boot_graph as built
-    from blackstart.graph.builder import boot_inputs
+    from blackstart.predict.graph.build import boot_graph as built
+    from blackstart.predict.graph.builder import boot_inputs
 
     return built(boot_inputs(inventory, facts, host_boots, readiness.proxmox))
 
@@ -212,10 +215,10 @@ def boot_graph(
 @pytest.fixture
 def boot_prediction(site: Site, pytestconfig: pytest.Config) -> BootPrediction:
     """Predict when each part of the site is up after a cold start, from facts and past drills."""
-    from blackstart.forecast.boot_inputs import boot_inputs_of
-    from blackstart.graph.build import boot_graph as built
-    from blackstart.graph.outlook import predict_cold_start
     from blackstart.plugin.display import DISPLAY, is_quiet
+    from blackstart.predict.forecast.boot_inputs import boot_inputs_of
+    from blackstart.predict.graph.build import boot_graph as built
+    from blackstart.predict.graph.outlook import predict_cold_start
     from blackstart.reports.drill.earlier import boot_recovery_history
 
     display = pytestconfig.stash.get(DISPLAY, None)
@@ -230,8 +233,8 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> BootPrediction:
 @pytest.fixture(scope="session")
 def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> PowerForecast:
     """Predict the effect of a power failure; skip the check if the inventory declares no UPS."""
-    from blackstart.power.forecast import NO_UPS, site_forecast
-    from blackstart.power.page import save_forecast
+    from blackstart.predict.power.forecast import NO_UPS, site_forecast
+    from blackstart.predict.power.page import save_forecast
     from blackstart.reports.drill.earlier import measured_stops
 
     config = request.config
@@ -248,7 +251,7 @@ def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Powe
     if with_allure:
         import allure
 
-        from blackstart.power.picture import render_svg_file
+        from blackstart.predict.power.picture import render_svg_file
 
         allure.attach(render_svg_file(forecast), "Power failure", allure.attachment_type.SVG)
     return forecast

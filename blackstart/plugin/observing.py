@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.hoststate.machines import completed_network
+from blackstart.observe.hoststate.machines import completed_network
 from blackstart.plugin.looking import CLUSTER_VIEWS, HOST_STATES, SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
-from blackstart.safety.private import write_private
-from blackstart.verification.observation import ObservationRequest
-from blackstart.verification.observe import observe_site
+from blackstart.runtime.permissions import write_private
+from blackstart.verify.verification.observation import ObservationRequest
+from blackstart.verify.verification.observe import observe_site
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

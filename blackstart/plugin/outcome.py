@@ -105,7 +105,7 @@ def _junit_properties(
     unproven = isinstance(error, BlackstartError) and error.exit_code != BlackstartError.exit_code
     verdict = "pass" if report.passed else "unproven" if unproven else "fail"
     found: list[tuple[str, object]] = [("verdict", verdict)]
-    drill = sys.modules.get("blackstart.drill")
+    drill = sys.modules.get("blackstart.drills.engine")
     used = getattr(item, "funcargs", {}).get("drill")
     if drill is not None and isinstance(used, drill.Drill) and used.begun:
         found.append(("drill", used.options.directory.name))
@@ -117,8 +117,8 @@ def _junit_properties(
 
 def _recovery_properties(directory: Path) -> list[tuple[str, object]]:
     """Return a drill's recovery time and budget in seconds; nothing if it has no such time."""
+    from blackstart.drills.safety.drill_cache import READ_ERRORS
     from blackstart.reports.history.record import read_stored_drill
-    from blackstart.safety.drill_cache import READ_ERRORS
 
     with suppress(*READ_ERRORS):
         attempt = read_stored_drill(directory).attempt
@@ -138,7 +138,7 @@ def _unshown_reasons(report: pytest.TestReport, error: BaseException | None) -> 
 
 def _is_drill_failure(error: BaseException | None) -> bool:
     """Return whether the error is a ``DrillFailed``, without importing the slow drill package."""
-    drill = sys.modules.get("blackstart.drill")
+    drill = sys.modules.get("blackstart.drills.engine")
     return drill is not None and isinstance(error, drill.DrillFailed)
 
 

@@ -16,10 +16,15 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
+from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.drills.safety.guard import GUARDS, Request, run_guards
+from blackstart.drills.safety.guards.practised import journals_of_scenario
+from blackstart.drills.safety.journal import read
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError
-from blackstart.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.model import strength
 from blackstart.model.facts import SiteFacts
 from blackstart.model.fault_parameters import limited_to
@@ -33,11 +38,6 @@ from blackstart.plugin.known_state import open_blockers
 from blackstart.plugin.targets import lacks_target, target_of
 from blackstart.plugin.terms import terms_of
 from blackstart.runtime.redaction import mask
-from blackstart.safety.guard import GUARDS, Request, run_guards
-from blackstart.safety.guards.practised import journals_of_scenario
-from blackstart.safety.journal import read
-from blackstart.safety.open_faults import PLANNED
-from blackstart.safety.terms import Terms
 
 DATED_GUARDS = frozenset({"consent", "window"})
 """The guards that decide for the time of the run."""

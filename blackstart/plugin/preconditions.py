@@ -13,13 +13,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.activity import read_activity
 from blackstart.errors import BlackstartError
 from blackstart.model.act import parse_act
 from blackstart.model.circumstances import Activity
+from blackstart.observe.collect.activity import read_activity
 from blackstart.plugin.looking import SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
-from blackstart.verification.preconditions import PROBLEMS, Snapshots, find_problems
+from blackstart.verify.verification.preconditions import PROBLEMS, Snapshots, find_problems
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

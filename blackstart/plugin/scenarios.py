@@ -17,7 +17,7 @@ from blackstart.plugin.pytest_private import fixture_definitions
 from blackstart.runtime.signals import signals_as_interrupts
 
 if TYPE_CHECKING:
-    from blackstart.drill import Drill
+    from blackstart.drills.engine import Drill
     from blackstart.model.inventory import Inventory
 
 
@@ -46,7 +46,7 @@ class Scenarios:
         """Cache the source of all scenarios now, because a file may be edited during the run."""
         drills = (item for item in session.items if item.get_closest_marker("drill") is not None)
         for file in dict.fromkeys(str(item.path) for item in drills):
-            from blackstart.drill.source import parse_source_file
+            from blackstart.drills.engine.source import parse_source_file
 
             parse_source_file(file)
 
@@ -69,8 +69,8 @@ class Scenarios:
                 raise Unproven(f"{reason}, so nothing is proven; {TARGETS}")
 
     def _lint_scenario(self, item: pytest.Item, inventory: Inventory) -> None:
-        from blackstart.drill import Drill
-        from blackstart.drill.scenario_lint import lint_scenario
+        from blackstart.drills.engine import Drill
+        from blackstart.drills.engine.scenario_lint import lint_scenario
         from blackstart.plugin.targets import FIXTURES
 
         function = getattr(item, "function", None)
@@ -127,7 +127,7 @@ class Scenarios:
 
 def _reject_duplicate_name(item: pytest.Item) -> None:
     """Raise ``ScenarioError`` if two scenarios in a file have the same name; only one would run."""
-    from blackstart.drill.source import find_shadowed_test_line
+    from blackstart.drills.engine.source import find_shadowed_test_line
 
     name = str(getattr(item, "originalname", item.name))
     hidden = find_shadowed_test_line(str(item.path), name)
@@ -164,7 +164,7 @@ def parametrize_batches(metafunc: pytest.Metafunc) -> None:
         skip = pytest.mark.skip(reason=NOT_PLANNED)
         metafunc.parametrize(fixture, [pytest.param(None, marks=skip)])
         return
-    from blackstart.rehearsal.model import RehearsalPlan
+    from blackstart.copies.rehearsal.model import RehearsalPlan
 
     planned = RehearsalPlan.model_validate_json(Path(file).read_text("utf-8"))
     if re.fullmatch(r"rehearsal-\d+\.json", Path(file).name):

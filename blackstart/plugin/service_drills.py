@@ -24,9 +24,9 @@ from blackstart.plugin.targets import SERVICE_FIXTURE, describe_override, is_sel
 
 if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
+    from blackstart.observe.services.choice import Choice
+    from blackstart.observe.services.model import HostServices
     from blackstart.plugin.service_source import ServiceSource
-    from blackstart.services.choice import Choice
-    from blackstart.services.model import HostServices
 
 NO_UNITS = "no consent to {fault} has `units:`, which selects the services (docs/services.md)"
 NOT_NAMED = "select it by name with -k, or choose services with --set units=all"
@@ -132,7 +132,7 @@ class ServiceDrills:
         return dict.fromkeys(hosts, ("all",)) if self._source.consent_assumed and is_named else {}
 
     def _select(self, fault: str, wanted: Mapping[str, tuple[str, ...]]) -> _Selection:
-        from blackstart.services.choice import choose
+        from blackstart.observe.services.choice import choose
 
         selection = _Selection()
         for host, services in self._source.read(wanted).items():
@@ -160,7 +160,7 @@ class ServiceDrills:
 
     def _narrow_setting(self, fault: str, selection: _Selection, names: tuple[str, ...]) -> None:
         """Apply each name of ``--set`` to the hosts that run it and, if any does, that allow it."""
-        from blackstart.services.choice import choose, missing_consent
+        from blackstart.observe.services.choice import choose, missing_consent
 
         kept: set[ServiceTarget] = set()
         for name in names:
@@ -212,7 +212,7 @@ class ServiceDrills:
         return {getattr(_parameter_of(item), "host", "") for item in self._selected.values()}
 
     def _rank(self, item: pytest.Item) -> int:
-        from blackstart.services.clients import count_dependents
+        from blackstart.observe.services.clients import count_dependents
 
         target = _parameter_of(item)
         assert isinstance(target, ServiceTarget)
@@ -220,7 +220,11 @@ class ServiceDrills:
 
     def _describe_plan(self, fault: str, item: pytest.Item) -> Iterator[str]:
         """Yield what was chosen on each host, and propose ``units:`` where there is none."""
-        from blackstart.services.report import describe_choice, describe_undrilled, proposed_units
+        from blackstart.observe.services.report import (
+            describe_choice,
+            describe_undrilled,
+            proposed_units,
+        )
 
         source, selection = self._source, self._selections.get(fault, _Selection())
         for host, choice in selection.choices.items():
@@ -262,7 +266,7 @@ class ServiceDrills:
         display = self._config.stash.get(DISPLAY, None)
         if display is None or not self._selected:
             return
-        from blackstart.services.report import describe_untried
+        from blackstart.observe.services.report import describe_untried
 
         for line in self._lines:
             display.print("services", line)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from blackstart.services.model import HostServices, Service
+    from blackstart.observe.services.model import HostServices, Service
 
 
 def id_for_name(host: str, name: str) -> str:

@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import AbstractContextManager
 
+    from blackstart.copies.twin.site.plan import SitePlan
     from blackstart.drivers.base import CommandRunner, Site
     from blackstart.model.inventory import Inventory
-    from blackstart.services.clients import Clients
-    from blackstart.services.model import HostServices
-    from blackstart.simulation.world import World
-    from blackstart.twin.site.plan import SitePlan
+    from blackstart.observe.services.clients import Clients
+    from blackstart.observe.services.model import HostServices
+    from blackstart.practice.simulation.world import World
 
 
 class ServiceSource:
@@ -54,7 +54,7 @@ class ServiceSource:
 
 
 def _assumed_services(host: str, names: Collection[str]) -> HostServices:
-    from blackstart.services.model import HostServices, Service
+    from blackstart.observe.services.model import HostServices, Service
 
     stems = {name.removesuffix(".service") for name in names} - {"all"}
     return HostServices.of(
@@ -95,7 +95,7 @@ class TwinServices(ServiceSource):
 
     def clients(self) -> Clients:
         """Return the clients that the originals' states show."""
-        from blackstart.services.clients import clients_by_service
+        from blackstart.observe.services.clients import clients_by_service
 
         states = {name: machine.state for name, machine in self._plan.survey.originals.items()}
         return clients_by_service(self.inventory, states)
@@ -104,7 +104,7 @@ class TwinServices(ServiceSource):
 def with_services(plan: SitePlan, runner: CommandRunner, options: argparse.Namespace) -> SitePlan:
     """Add the hosts' services to a plan for twins, if a drill may need them."""
     from blackstart.model.subjects import hosts_with_login
-    from blackstart.services.collect import read_hosts
+    from blackstart.observe.services.collect import read_hosts
 
     hosts = hosts_with_login(plan.inventory)
     consents = (consent for host in hosts for consent in plan.real.may_break(host).values())
@@ -127,7 +127,7 @@ class RealServices(ServiceSource):
 
     def read(self, wanted: Mapping[str, Collection[str]]) -> Mapping[str, HostServices | str]:
         """Read the hosts that have not been read yet."""
-        from blackstart.services.collect import read_hosts
+        from blackstart.observe.services.collect import read_hosts
 
         known = self._services
         if unread := [host for host in wanted if host not in known]:
@@ -140,8 +140,8 @@ class RealServices(ServiceSource):
 
     def clients(self) -> Clients:
         """Read the connections of all hosts. A host that does not answer adds no clients."""
-        from blackstart.hoststate.startup.survey import survey_states
-        from blackstart.services.clients import clients_by_service
+        from blackstart.observe.hoststate.startup.survey import survey_states
+        from blackstart.observe.services.clients import clients_by_service
 
         if self._clients is None:
             self._clients = {}

@@ -56,9 +56,9 @@ def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
 
 def duration_of(item: pytest.Item, marker: pytest.Mark) -> float | Literal["auto"] | None:
     """Return the duration that a scenario's marker gives. Raises ``ScenarioError``."""
+    from blackstart.drills.safety.terms import AUTO
     from blackstart.model.fault_parameters import DURATION, number
     from blackstart.model.fault_table import kind_of
-    from blackstart.safety.terms import AUTO
 
     text, fault = marker.kwargs.get("duration"), marker.kwargs.get("fault")
     if text is None:

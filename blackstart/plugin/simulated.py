@@ -19,7 +19,7 @@ from blackstart.errors import UsageError
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
     from blackstart.model.inventory import Inventory
-    from blackstart.simulation.world import World
+    from blackstart.practice.simulation.world import World
 
 DRILLS = "reports/simulated/drills"
 """The default directory of simulated drills, which is separate from that of real ones."""
@@ -74,10 +74,10 @@ class Simulated:
         for name, why in EXCLUDED.items():
             if getattr(given, name):
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
+        from blackstart.practice.simulation.drivers import simulated_site
+        from blackstart.practice.simulation.failure_modes import load_world_file
+        from blackstart.practice.simulation.world import World
         from blackstart.runtime.shipped import resolve_shipped
-        from blackstart.simulation.drivers import simulated_site
-        from blackstart.simulation.failure_modes import load_world_file
-        from blackstart.simulation.world import World
 
         lies = load_world_file(resolve_shipped(given.world), inventory) if given.world else None
         world = World(inventory, lies)
@@ -85,7 +85,7 @@ class Simulated:
 
     def reset_for_drill(self, request: pytest.FixtureRequest, directory: Path) -> Path:
         """Reset the simulated site for a drill, and return a temporary directory for its locks."""
-        from blackstart.safety.private import private_directory
+        from blackstart.runtime.permissions import private_directory
 
         self.world.reset_to_initial_state(time.time())
         locks = directory / "locks"
@@ -103,7 +103,7 @@ class Simulated:
     def pytest_terminal_summary(self, config: pytest.Config) -> None:
         """List what the simulation assumed beyond the inventory, if a drill ran."""
         from blackstart.plugin.display import DISPLAY
-        from blackstart.simulation.assumptions import assumptions
+        from blackstart.practice.simulation.assumptions import assumptions
 
         display = config.stash.get(DISPLAY, None)
         if display is not None and display.has_drilled:

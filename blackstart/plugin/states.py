@@ -12,11 +12,11 @@ import pytest
 
 from blackstart.plugin.looking import HOST_STATES
 from blackstart.plugin.verify import report_step
+from blackstart.predict.upgrades.collect_states import read_hosts
+from blackstart.predict.upgrades.rollback import READINGS
+from blackstart.predict.upgrades.store import saved_states
 from blackstart.runtime.directories import SiteDirectories, using_directories
-from blackstart.safety.private import write_private
-from blackstart.upgrades.collect_states import read_hosts
-from blackstart.upgrades.rollback import READINGS
-from blackstart.upgrades.store import saved_states
+from blackstart.runtime.permissions import write_private
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

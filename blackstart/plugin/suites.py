@@ -12,7 +12,7 @@ import pytest
 from blackstart.errors import UsageError, format_location, scenario_error
 
 if TYPE_CHECKING:
-    from blackstart.suites.model import Suite
+    from blackstart.observe.suites.model import Suite
 
 FORWARDED = ("hosts", "ansible_inventory", "sudo_user")
 """testinfra's options with a value that are passed on to the suites of ``--testinfra``."""
@@ -41,7 +41,7 @@ def suites_of(item: pytest.Item, marker: pytest.Mark) -> tuple[Suite, ...]:
 
     Raises ``ScenarioError`` if the marker's ``testinfra`` is not an existing path.
     """
-    from blackstart.suites.model import Suite
+    from blackstart.observe.suites.model import Suite
 
     suites = []
     if (own := marker.kwargs.get("testinfra")) is not None:

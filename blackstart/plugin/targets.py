@@ -381,7 +381,7 @@ def _simulatable_targets(
     inventory: Inventory, fault: str, names: list[str], *, whole: bool, serving: str | None
 ) -> list[str]:
     """Return the targets on which the simulation can inject the fault."""
-    from blackstart.simulation.targets import suitable_targets
+    from blackstart.practice.simulation.targets import suitable_targets
 
     members = list(inventory.nodes) if whole else names
     able = suitable_targets(inventory, fault, members, serving)

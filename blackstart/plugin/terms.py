@@ -17,17 +17,17 @@ from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.targets import is_selected_by_name
 
 if TYPE_CHECKING:
-    from blackstart.safety.terms import Terms
+    from blackstart.drills.safety.terms import Terms
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
 
 
 def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
     """Return the options of a test's drill on a real site. Raises ``UsageError``."""
+    from blackstart.drills.safety.lease import lease_directory
+    from blackstart.drills.safety.terms import Terms, unused_path
     from blackstart.model.quantities import parse_duration
     from blackstart.reports.drill.earlier import past_drills
-    from blackstart.safety.lease import lease_directory
-    from blackstart.safety.terms import Terms, unused_path
 
     config, marker = item.config, item.get_closest_marker("drill")
     if marker is None or "budget" not in marker.kwargs:

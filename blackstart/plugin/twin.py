@@ -1,7 +1,7 @@
 """``--twin``: runs drills on copies of the site's machines in QEMU.
 
 The pytest process that the user starts becomes the reader process, and starts pytest again in a
-sandbox (see ``blackstart.twin.site``). Only that second process collects and runs tests.
+sandbox (see ``blackstart.copies.twin.site``). Only that second process collects and runs tests.
 """
 
 from __future__ import annotations
@@ -76,12 +76,12 @@ def check_options(given: argparse.Namespace) -> None:
 
 def drill_process_session() -> TwinSession | None:
     """Return the plugin of the drill process; ``None`` if this is not that process."""
-    from blackstart.twin.site.sandbox import take_handover
+    from blackstart.copies.twin.site.sandbox import take_handover
 
     if (handover := take_handover()) is None:
         return None
+    from blackstart.copies.twin.site.plan import SitePlan
     from blackstart.plugin.twin_session import TwinSession
-    from blackstart.twin.site.plan import SitePlan
 
     assert isinstance(handover.content, SitePlan)
     return TwinSession(handover.content, handover.descriptors)
@@ -96,13 +96,13 @@ def become_reader_process(
     """
     from blackstart.connect.access import ssh_runner, ssh_targets
     from blackstart.connect.locate import location_of
+    from blackstart.copies.twin import stored
+    from blackstart.copies.twin.resources import parse_limit
+    from blackstart.copies.twin.site import reader_process
+    from blackstart.copies.twin.site.plan import Options, plan_site
     from blackstart.plugin.service_source import with_services
     from blackstart.plugin.twin_session import TwinSession
     from blackstart.runtime.signals import signals_as_interrupts
-    from blackstart.twin import stored
-    from blackstart.twin.resources import parse_limit
-    from blackstart.twin.site import reader_process
-    from blackstart.twin.site.plan import Options, plan_site
     from blackstart.ui.console import Console
     from blackstart.ui.terminal import print_line
 

@@ -13,6 +13,14 @@ import pytest
 
 from blackstart.connect.access import ssh_targets
 from blackstart.connect.wiring import Purpose, connect
+from blackstart.copies.twin.loss import COMPLETE, Loss
+from blackstart.copies.twin.site.catch_up import FirstBoot, is_accepted
+from blackstart.copies.twin.site.first_boot import boot_site
+from blackstart.copies.twin.site.plan import SitePlan
+from blackstart.copies.twin.site.record import record_failed_boot
+from blackstart.copies.twin.site.running import Twins, running_twins
+from blackstart.copies.twin.site.sandbox import SCRATCH
+from blackstart.drills.safety.halt import halt
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, JournalError, Unproven
 from blackstart.model.fixes import (
@@ -24,14 +32,6 @@ from blackstart.model.subjects import hosts_with_login
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.display import DISPLAY, Display
 from blackstart.plugin.outcome import REFUSED
-from blackstart.safety.halt import halt
-from blackstart.twin.loss import COMPLETE, Loss
-from blackstart.twin.site.catch_up import FirstBoot, is_accepted
-from blackstart.twin.site.first_boot import boot_site
-from blackstart.twin.site.plan import SitePlan
-from blackstart.twin.site.record import record_failed_boot
-from blackstart.twin.site.running import Twins, running_twins
-from blackstart.twin.site.sandbox import SCRATCH
 
 NO_CHECK = "checks read the real hosts, so they do not run in drills on twins"
 NOT_UP = "no drill ran, because the twins do not come up as the site runs"

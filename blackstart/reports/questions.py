@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from blackstart.hoststate.questions import question_of_kind
 from blackstart.model.coverage import Coverage
 from blackstart.model.monitor_results import MonitorResults
 from blackstart.model.questions import RESOLVER, TITLES, Missing, Question
@@ -17,6 +16,7 @@ from blackstart.model.service_outages import HostOutages, format_range
 from blackstart.model.text import join_first
 from blackstart.model.verdict import Verdict, worst
 from blackstart.model.verify_result import ObservedBoot
+from blackstart.observe.hoststate.questions import question_of_kind
 from blackstart.ui.terminal import ROW_MARKS
 
 MAX_NAMES = 3

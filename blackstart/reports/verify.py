@@ -19,8 +19,6 @@ from typing import Any
 from rich.cells import cell_len
 from rich.console import Console
 
-from blackstart.forecast import report as forecast
-from blackstart.forecast.expectation import Expectation
 from blackstart.model.act import CHANGE, COLD_START, UPGRADE
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
@@ -38,6 +36,8 @@ from blackstart.model.races import CHANGE_RACES, RACES
 from blackstart.model.text import count
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
+from blackstart.predict.forecast import report as forecast
+from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.questions import row_lines, rows_of_boot
 from blackstart.reports.reboot_verdict import fit_verdict
 from blackstart.runtime.invocation import blackstart_command, program_command

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import yaml
 
-from blackstart.clusters.kinds import etcd
 from blackstart.drivers import sections
 from blackstart.model.cluster import Cluster
+from blackstart.observe.clusters.kinds import etcd
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority

@@ -15,13 +15,13 @@ from tempfile import TemporaryDirectory
 
 import requests
 
-from blackstart.clusters.kinds.longhorn import KIND
 from blackstart.drivers.kubectl import KUBECONFIGS
+from blackstart.observe.clusters.kinds.longhorn import KIND
 from tests.support.paths import ROOT
 from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
 from tests.support.vendors.longhorn_objects import NAMESPACE, SITUATIONS
 
-RECORDED = ROOT / "tests/unit/clusters/recorded/longhorn"
+RECORDED = ROOT / "tests/unit/observe/clusters/recorded/longhorn"
 
 
 def record(plane: ControlPlane, name: str) -> None:

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.rehearsal.copy_facts import SAYS_NOTHING, explain_restore_failure
-from blackstart.rehearsal.copy_options import allowed_lines_pattern, disallowed_parts
-from blackstart.rehearsal.steps import NOT_RESTORED
-from blackstart.rehearsal.undo import CopyTool
+from blackstart.copies.rehearsal.copy_facts import SAYS_NOTHING, explain_restore_failure
+from blackstart.copies.rehearsal.copy_options import allowed_lines_pattern, disallowed_parts
+from blackstart.copies.rehearsal.steps import NOT_RESTORED
+from blackstart.copies.rehearsal.undo import CopyTool
 from tests.support.vendors.pve_schema import ABSENT, CONTRACTS, SCHEMA_FILE, load_schema
 
 pytestmark = pytest.mark.skipif(not SCHEMA_FILE.exists(), reason=ABSENT)

@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from blackstart.clusters.rules import find_cluster_problems
 from blackstart.model.cluster import Health
+from blackstart.observe.clusters.rules import find_cluster_problems
 from tests.contract.etcd_members import EtcdMembers
 from tests.programs import needs
 

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from blackstart.collect.configuration_copy import config_backup_section
+from blackstart.observe.collect.configuration_copy import config_backup_section
 from tests.support.servers.app_server import served
 from tests.support.sites.loopback_site import LOCAL, Host, guest, host, shown_node
 from tests.support.vendors.pve_site import LOOPBACK, SiteNode, members_file

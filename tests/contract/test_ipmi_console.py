@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.ipmi.driver import Endpoint, IpmiConsoles, Recording
-from blackstart.faults.reboot import power_cut
 from blackstart.reports.drill.story import list_attachments
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import DrillUnproven
+from blackstart.drills.engine import DrillUnproven
+from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.base import PowerState
 from blackstart.drivers.ipmi import driver as module
 from blackstart.drivers.ipmi.driver import Endpoint, IpmiPower
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from blackstart.faults.reboot import power_cut
-from blackstart.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.drivers import SimulatedPower
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
 from tests.support.sites.power_outage_site import Bench

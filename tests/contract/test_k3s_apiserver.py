@@ -12,11 +12,11 @@ import shlex
 import pytest
 import requests
 
-from blackstart.collect.k3s import collect_k3s
 from blackstart.drivers.k3s import K3sServers
 from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import Rejected, TimedOut, Unreachable
+from blackstart.observe.collect.k3s import collect_k3s
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority

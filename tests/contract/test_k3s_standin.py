@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from blackstart.collect.k3s import collect_k3s
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import Rejected
+from blackstart.observe.collect.k3s import collect_k3s
 from tests.support.vendors.k3s_cluster import ADDRESSES, BLIND_TOKEN, TOKEN, Cluster, cluster
 from tests.support.vendors.k3s_schemas import (
     CANNOT_LIST,

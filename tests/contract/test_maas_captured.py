@@ -11,8 +11,6 @@ from urllib.parse import urlencode
 
 import pytest
 
-from blackstart.collect.dhcp import collect_isc_dhcpd
-from blackstart.discover.machines import classify_maas_machines
 from blackstart.drivers.maas.driver import Maas
 from blackstart.errors import Rejected
 from blackstart.model.address_findings import Judged, evaluate_address_book
@@ -20,6 +18,8 @@ from blackstart.model.address_rows import address_book
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.maas_facts import MaasFacts
+from blackstart.observe.collect.dhcp import collect_isc_dhcpd
+from blackstart.observe.discover.machines import classify_maas_machines
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.paths import SHARED
 

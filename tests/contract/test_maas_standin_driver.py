@@ -13,9 +13,9 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, Maas
 from blackstart.errors import DriverError, Rejected, TimedOut
 from blackstart.model.maas_facts import MaasFacts
-from blackstart.rack.seed import dns
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, UnitState
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.seed import dns
+from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, UnitState
+from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import ADMINISTRATOR, ONLOOKER, racks_state
 from tests.support.vendors.maas_standin import STOPPED, StandIn, standing_in, write_images
 

@@ -8,9 +8,9 @@ from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import Rejected
 from blackstart.model.power_history import mains_failure_event, mains_return_event
-from blackstart.rack.redfish import make_bmc_app
-from blackstart.rack.ups import Ups
-from blackstart.rack.ups_ports import routes
+from blackstart.practice.rack.redfish import make_bmc_app
+from blackstart.practice.rack.ups import Ups
+from blackstart.practice.rack.ups_ports import routes
 from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.rack.ups_commands import order
 from tests.support.servers.app_server import Served

@@ -16,9 +16,13 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
 from blackstart.model.facts import GuestFacts
 from blackstart.model.inventory import Guest
-from blackstart.rack.standins.pve.allguests import start_all
-from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
-from blackstart.rack.standins.pve.tasks import Task
+from blackstart.practice.rack.standins.pve.allguests import start_all
+from blackstart.practice.rack.standins.pve.shipping import (
+    BLIND_TOKEN,
+    FULL_TOKEN,
+    blind_token_value,
+)
+from blackstart.practice.rack.standins.pve.tasks import Task
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_site import SiteNode, members_file
 

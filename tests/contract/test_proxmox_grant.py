@@ -22,7 +22,7 @@ from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State
-from blackstart.rack.standins.pve.accounts import ROLES, hashed_token, parse_accounts
+from blackstart.practice.rack.standins.pve.accounts import ROLES, hashed_token, parse_accounts
 from tests.programs import needs
 from tests.support.paths import ROOT
 from tests.support.vendors.pve_backups import CT, archived

@@ -11,7 +11,7 @@ from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import HypervisorFacts, ProxmoxFacts
-from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, blind_token_value
+from blackstart.practice.rack.standins.pve.shipping import BLIND_TOKEN, blind_token_value
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_collection import (
     VM,

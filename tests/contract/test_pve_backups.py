@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.copies.rehearsal.model import ArchivedGuest
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.time import SystemClock
-from blackstart.rack.standins.pve.shipping import FULL_TOKEN
-from blackstart.rehearsal.model import ArchivedGuest
+from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from tests.support.servers.app_server import Served
 from tests.support.vendors.pve_backups import CT, VM, archived
 from tests.support.vendors.pve_client import Api

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.pve.endpoints.cluster import quorum_device
+from blackstart.practice.rack.standins.pve.endpoints.cluster import quorum_device
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_node import COROSYNC, auditor
 from tests.support.vendors.pve_site import SiteNode

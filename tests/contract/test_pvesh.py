@@ -28,8 +28,8 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Guest, Inventory, SshAccess
-from blackstart.rack.standins.pve import pvesh as standin
-from blackstart.rack.standins.pve.shipping import files_to_install
+from blackstart.practice.rack.standins.pve import pvesh as standin
+from blackstart.practice.rack.standins.pve.shipping import files_to_install
 from tests.support.servers.app_server import served
 from tests.support.sites.loopback_site import LOCAL, guest, host, shown_node
 from tests.support.vendors.pve_client import client as https

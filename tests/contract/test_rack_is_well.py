@@ -20,9 +20,9 @@ from blackstart.errors import Found, Unproven
 from blackstart.model.facts import Mount, SiteFacts
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.model.readiness import HostFiles, HypervisorAndBmcFacts
-from blackstart.rack.seed import datacenter, volumes
-from blackstart.rack.standins.pve.shipping import FULL_TOKEN
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.seed import datacenter, volumes
+from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
+from blackstart.practice.rack.topology import PVE
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.invariants.drill_evidence import facts as snapshot
 from tests.support.invariants.drill_evidence import seen

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import Rejected
-from blackstart.rack.redfish import USER, make_bmc_app
+from blackstart.practice.rack.redfish import USER, make_bmc_app
 from tests.support.rack.fake_machine import RecordedMachine
 from tests.support.servers.app_server import Served
 from tests.support.vendors.redfish_client import PASSWORD, driver

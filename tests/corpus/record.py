@@ -9,12 +9,12 @@ from typing import Any
 from unittest.mock import patch
 
 from blackstart.connect.wiring import connect
-from blackstart.hoststate import remote
-from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.logs import read_logs
-from blackstart.hoststate.read import PAUSE_S
-from blackstart.hoststate.readers import reader_for
 from blackstart.loader.inventory import load
+from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.read import PAUSE_S
+from blackstart.observe.hoststate.readers import reader_for
 from tests.support.hosts.reboot_recordings import save
 
 PAUSES_S = (0, 10, 15, 20, 30)

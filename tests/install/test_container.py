@@ -9,7 +9,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.cli.watch import serve
-from blackstart.twin import emulator
+from blackstart.copies.twin import emulator
 from tests.support.paths import ROOT
 
 COMPOSE = (ROOT / "compose.yaml").read_text()

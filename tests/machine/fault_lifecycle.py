@@ -11,13 +11,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from unittest.mock import patch
 
+from blackstart.drills.faults.base import PLAN, Fault, FaultPlan, Proof, poll_until_proven
+from blackstart.drills.faults.registry import reverter_of
+from blackstart.drills.safety import deadman
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
-from blackstart.faults.base import PLAN, Fault, FaultPlan, Proof, poll_until_proven
-from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import DeadMan
-from blackstart.safety import deadman
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.programs import cache
 from tests.support.drills.fault_families import shared_site
 from tests.support.machines.machine import Machine, machine

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.faults.cpu_load import load_cpu
+from blackstart.drills.faults.cpu_load import load_cpu
 from tests.machine.fault_lifecycle import bench
 
 LOOPS = "grep -l 'while :; d[o]' /proc/[0-9]*/cmdline 2>/dev/null | wc -l"

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import run
 from blackstart.errors import Found
+from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.checks.host_boots import answers, checks
 from tests.support.machines.machine import Machine, machine
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from blackstart.rack.seed.files import TREES
+from blackstart.practice.rack.seed.files import TREES
 from tests.support.common.privileges import need_namespaces
 
 PROGRAM = TREES / "hypervisor/usr/lib/blackstart-rack/guest"

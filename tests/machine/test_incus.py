@@ -8,19 +8,19 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.rescue import collect_rescue_notes
+from blackstart.drills.faults.guest_stop import stop_guest
+from blackstart.drills.faults.running_guests import running_guests
+from blackstart.drills.safety import deadman as safety
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Rejected
-from blackstart.faults.guest_stop import stop_guest
-from blackstart.faults.running_guests import running_guests
 from blackstart.model.deadman import DeadMan
 from blackstart.model.incus_guests import NOT_RUNNING
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.model.undo import StartGuest
-from blackstart.safety import deadman as safety
+from blackstart.observe.collect.rescue import collect_rescue_notes
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.machines.incusd import incus_host, sh
 from tests.support.machines.machine import Machine

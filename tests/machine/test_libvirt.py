@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.faults.guest_stop import stop_guest
+from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.libvirt.domains import TIMEOUT_S as DOMAINS_S
 from blackstart.drivers.libvirt.domains import collect_domains, list_domains, survey_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import DriverError, Rejected
-from blackstart.faults.guest_stop import stop_guest
-from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
 from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.readiness import Disk

@@ -8,11 +8,11 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.drills.faults.guest_stop import stop_guest
+from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.libvirt.domains import collect_domains, list_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.errors import Rejected
-from blackstart.faults.guest_stop import stop_guest
-from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
 from blackstart.model.facts import GuestFacts
 from blackstart.model.inventory import Inventory

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 import pytest
 
-from blackstart.collect.host.boot import collect_boot_facts
 from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import HypervisorAndBmcFacts, LibvirtFacts
+from blackstart.observe.collect.host.boot import collect_boot_facts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.libvirt_cases import inventory
 from tests.support.machines.libvirt_guests import ask, card, disk, domain, uuid

@@ -11,14 +11,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drill.log import DrillLog
-from blackstart.drill.monitors import DrillMonitors
-from blackstart.drill.silences import Silences, end_silences
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.monitors import DrillMonitors
+from blackstart.drills.engine.silences import Silences, end_silences
+from blackstart.drills.safety.journal import Journal
 from blackstart.drivers.time import SystemClock, every
-from blackstart.monitors.alerting import Downtime
-from blackstart.monitors.compare import Outage
-from blackstart.monitors.reader import MonitorReader
-from blackstart.safety.journal import Journal
+from blackstart.observe.monitors.alerting import Downtime
+from blackstart.observe.monitors.compare import Outage
+from blackstart.observe.monitors.reader import MonitorReader
 from tests.programs import needs, tree_of
 from tests.support.servers.monitor_servers import (
     APP,
@@ -101,7 +101,7 @@ def start(directory, wiki):
 
 def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch):
     monkeypatch.setenv("PROMETHEUS_PASSWORD", PASSWORD)
-    monkeypatch.setattr("blackstart.drill.monitors.POLL_S", 0.5)
+    monkeypatch.setattr("blackstart.drills.engine.monitors.POLL_S", 0.5)
     entry = {
         "kind": "prometheus",
         "host": "mon",

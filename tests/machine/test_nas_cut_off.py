@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.faults.nas_cut_off import DropServer, cut_off_from_nas
+from blackstart.drills.faults.nas_cut_off import DropServer, cut_off_from_nas
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 

@@ -10,14 +10,14 @@ from dataclasses import replace
 import pytest
 
 from blackstart.connect.wiring import SystemClock
+from blackstart.copies.rehearsal.file_invariants import files_restored
+from blackstart.copies.rehearsal.file_restore import FileRestore, FileRestoreMonitor
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
 from blackstart.model.own_restores import OwnRestore
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.rehearsal.file_invariants import files_restored
-from blackstart.rehearsal.file_restore import FileRestore, FileRestoreMonitor
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.invariants.drill_evidence import good
 from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from blackstart.drills.faults import packet_loss
+from blackstart.drills.faults.packet_loss import CAN_DROP, lose_packets
 from blackstart.errors import Rejected
-from blackstart.faults import packet_loss
-from blackstart.faults.packet_loss import CAN_DROP, lose_packets
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 

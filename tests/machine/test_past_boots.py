@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.forecast.past_boots import PastBoots
-from blackstart.forecast.read_boots import FINISHED_IN_CONTAINER
 from blackstart.pace import paced
+from blackstart.predict.forecast.past_boots import PastBoots
+from blackstart.predict.forecast.read_boots import FINISHED_IN_CONTAINER
 from tests.support.hosts.past_boots import observed
 from tests.support.machines.machine import Machine, machine
 

@@ -11,9 +11,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.rack import pki
-from blackstart.rack.seed import base, files, guests, libvirt
-from blackstart.rack.topology import LIBVIRT
+from blackstart.practice.rack import pki
+from blackstart.practice.rack.seed import base, files, guests, libvirt
+from blackstart.practice.rack.topology import LIBVIRT
 from tests.support.machines.machine import Machine
 
 from .containers import ask, container_host

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 
 import pytest
 
+from blackstart.copies.rehearsal.faults import restore_and_start_guests
+from blackstart.copies.rehearsal.steps import RestoreCopy
+from blackstart.drills.faults.registry import changes_of
+from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drivers.base import Site
-from blackstart.faults.registry import changes_of
 from blackstart.loader.inventory import load
 from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
-from blackstart.rehearsal.faults import restore_and_start_guests
-from blackstart.rehearsal.steps import RestoreCopy
-from blackstart.safety.deadman import DeadMen
 from tests.support.machines.hypervisor import cut_off, hypervisor, without
 from tests.support.machines.machine import Machine
 from tests.support.machines.rehearsal import (

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.faults import service
-from blackstart.faults.service import restart_service
-from blackstart.faults.service_stop import stop_service
+from blackstart.drills.faults import service
+from blackstart.drills.faults.service import restart_service
+from blackstart.drills.faults.service_stop import stop_service
 from blackstart.model.service_units import MAAS_UNITS
 from tests.machine.fault_lifecycle import Bench, bench
 from tests.programs import needs

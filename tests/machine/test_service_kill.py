@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from blackstart.drills.faults import service_kill
+from blackstart.drills.faults.service_kill import kill_service
 from blackstart.errors import Rejected, ScenarioError
-from blackstart.faults import service_kill
-from blackstart.faults.service_kill import kill_service
 from tests.machine.fault_lifecycle import Bench, bench
 
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")

@@ -11,9 +11,9 @@ import time
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
-from blackstart.collect.host.services import STARTUP_S
 from blackstart.drivers.sections import run
+from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
+from blackstart.observe.collect.host.services import STARTUP_S
 from tests.support.checks.host_boots import answers
 from tests.support.machines.machine import machine
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart import ServiceTarget, kill_unit, restart_unit
-from blackstart.faults.service_unit import UnitRestart
-from blackstart.services.choice import choose
-from blackstart.services.collect import read_services
+from blackstart.drills.faults.service_unit import UnitRestart
+from blackstart.observe.services.choice import choose
+from blackstart.observe.services.collect import read_services
 from tests.machine.fault_lifecycle import Bench, bench
 
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")

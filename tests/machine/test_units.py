@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.drills.faults.units import stop_steps_for_unit
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.units import stop_steps_for_unit
 from blackstart.model import undo
 from blackstart.model.changes import undo_of
 from blackstart.model.undo import StartUnit
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of

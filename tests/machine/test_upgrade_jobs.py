@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.time import SystemClock, wait_for
-from blackstart.upgrades.installed import Installed
-from blackstart.upgrades.job_log import Log
-from blackstart.upgrades.jobs import SHELL
+from blackstart.predict.upgrades.installed import Installed
+from blackstart.predict.upgrades.job_log import Log
+from blackstart.predict.upgrades.jobs import SHELL
 from tests.support.machines.machine import Machine, machine
 
 PLACE = "/var/cache/apt/archives/blackstart-upgrade"

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.hoststate.changes import StateChanges
-from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import HostState
-from blackstart.hoststate.read import EVERYTHING, StateReader
+from blackstart.observe.hoststate.changes import StateChanges
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import EVERYTHING, StateReader
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
 

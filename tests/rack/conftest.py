@@ -10,7 +10,7 @@ import pytest
 from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.loader.inventory import load
-from blackstart.rack import enter
+from blackstart.practice.rack import enter
 from tests.support.rack.command import COLD_S, rack, status
 from tests.support.rack.drills import INVENTORY
 from tests.support.rack.network_namespace import rack_network

@@ -21,8 +21,8 @@ from pathlib import Path, PurePosixPath
 from socketserver import ThreadingTCPServer
 from urllib.parse import unquote
 
-from blackstart.rack import pki
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack import pki
+from blackstart.practice.rack.topology import PVE
 from tests.support.rack.network_namespace import within
 
 ADDRESS = PVE.controller

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.faults.nas import DropPort
+from blackstart.drills.faults.nas import DropPort
 from tests.support.rack.command import on, rack
 
 UNUSED_PORT = 9

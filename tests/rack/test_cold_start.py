@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.topology import PVE
-from blackstart.safety.open_faults import open_faults
+from blackstart.drills.safety.open_faults import open_faults
+from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, rack, reachable, status
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom

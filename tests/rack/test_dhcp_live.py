@@ -8,9 +8,9 @@ from ipaddress import IPv4Address
 import pytest
 
 from blackstart.drivers.dhcp.client import MAC, DhcpClient, DhcpLeases, DhcpOffers, Lease, Wire
-from blackstart.rack.network import BRIDGE
-from blackstart.rack.seed import maas
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.network import BRIDGE
+from blackstart.practice.rack.seed import maas
+from blackstart.practice.rack.topology import PVE
 from tests.support.rack.command import eventually, on, rack
 
 SERVER = next(guest.address for guest in PVE.guests if guest.role == "maas")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.rack import readiness, record
-from blackstart.rack.errors import MachineError
-from blackstart.rack.topology import TOPOLOGIES
+from blackstart.practice.rack import readiness, record
+from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.topology import TOPOLOGIES
 from tests.support.rack.command import on
 
 UNIT = "mnt-nas-backups.mount"

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.replay.known import Known
-from blackstart.replay.loading import load as load_incident
-from blackstart.replay.model import Drift, Step
+from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.loading import load as load_incident
+from blackstart.practice.replay.model import Drift, Step
 from tests.rack.verify_commands import Typed, as_new, typed
 from tests.support.paths import ROOT
 from tests.support.rack.command import on

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.faults.reboot import power_cut
+from blackstart.drills.safety.guard import GUARDS, Request, run_guards
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.faults.reboot import power_cut
-from blackstart.rack import enter
-from blackstart.rack.topology import PVE
-from blackstart.safety.guard import GUARDS, Request, run_guards
-from blackstart.safety.terms import Terms
+from blackstart.practice.rack import enter
+from blackstart.practice.rack.topology import PVE
 from tests.support.rack.command import eventually, on
 
 ALL_GUARDS_S = 20.0

@@ -15,10 +15,10 @@ from rich.console import Console
 
 from blackstart.cli.incidents import Replays, combine_scores
 from blackstart.model.verdict import Verdict
-from blackstart.replay.bench import DRILL_S, VERIFY_S
-from blackstart.replay.loading import Case
-from blackstart.replay.report import print_score
-from blackstart.replay.run import Replay
+from blackstart.practice.replay.bench import DRILL_S, VERIFY_S
+from blackstart.practice.replay.loading import Case
+from blackstart.practice.replay.report import print_score
+from blackstart.practice.replay.run import Replay
 from blackstart.reports.addresses import WIDE
 from tests.support.paths import ROOT
 from tests.support.rack.drills import INVENTORY

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.rack.topology import PVE, Guest
-from blackstart.safety.open_faults import open_faults
+from blackstart.practice.rack.topology import PVE, Guest
 from tests.support.rack.command import on, rack
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told
 from tests.support.rack.power_failures import swallow_next_power_command

@@ -14,7 +14,7 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.k3s import K3sServers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.k3s_facts import K3sFacts
-from blackstart.rack.topology import PVE, Guest
+from blackstart.practice.rack.topology import PVE, Guest
 from tests.support.rack.command import eventually, on
 
 GUESTS = tuple(guest for guest in PVE.guests if guest.role == "k3s")

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.safety.journal import journals, read
 from blackstart.model.verdict import Verdict
-from blackstart.rack.network import BRIDGE
-from blackstart.safety.journal import journals, read
+from blackstart.practice.rack.network import BRIDGE
 from tests.support.paths import ROOT
 from tests.support.rack.command import eventually, rack
 from tests.support.rack.kill_sweep import (

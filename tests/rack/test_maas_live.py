@@ -13,10 +13,10 @@ from blackstart.drivers.maas.driver import Maas
 from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.maas_facts import MaasFacts
-from blackstart.rack.seed import maas as dhcp
-from blackstart.rack.standins.maas.imagesync import Parameters
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.seed import maas as dhcp
+from blackstart.practice.rack.standins.maas.imagesync import Parameters
+from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND
+from blackstart.practice.rack.topology import PVE
 from tests.support.rack.command import eventually, on
 from tests.support.rack.unknown_facts import unknown
 

@@ -13,9 +13,9 @@ import requests
 import sushy
 from sushy import auth
 
-from blackstart.rack import ssh
-from blackstart.rack.home import Home
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack import ssh
+from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, on, rack, reachable, status, timed
 from tests.support.rack.network_namespace import rack_network

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
+from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.loader.inventory import load
 from blackstart.model.facts import ComposeFacts
 from blackstart.model.inventory import ComposeProject, Inventory
 from blackstart.model.observed import Observed
 from blackstart.pace import paced
-from blackstart.rehearsal.faults import restore_and_start_guests
 from tests.support.machines.hypervisor import change, hypervisor, spoil
 from tests.support.machines.machine import Machine
 from tests.support.machines.rehearsal import GUESTS, LEFT, RACK, judged, said, site_on, turn

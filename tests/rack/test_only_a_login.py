@@ -12,7 +12,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.loader.inventory import load
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.topology import PVE
 from tests.rack.verify_commands import VERIFY_S, Decided, as_new, typed
 from tests.support.rack.command import eventually, on, rack, slowness
 from tests.support.rack.drills import INVENTORY, DrillRoom

@@ -24,8 +24,8 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.recover import halt, resume
-from blackstart.rack.record import Process
-from blackstart.safety.journal import journals, read
+from blackstart.drills.safety.journal import journals, read
+from blackstart.practice.rack.record import Process
 from tests.support.common.unprivileged_user import as_stranger, shared
 from tests.support.paths import ROOT
 from tests.support.rack.command import eventually, on

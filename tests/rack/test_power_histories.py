@@ -14,14 +14,14 @@ import requests
 
 from blackstart import battery_low_event, mains_failure_event, mains_return_event, play_power_events
 from blackstart.connect.wiring import connect
+from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
-from blackstart.power.outlook import calculate_outlook
-from blackstart.power.setup import build_power_setup
-from blackstart.rack import client
-from blackstart.rack.topology import PVE
-from blackstart.replay.bench import READY, inventory_with_changes
-from blackstart.safety.open_faults import open_faults
+from blackstart.practice.rack import client
+from blackstart.practice.rack.topology import PVE
+from blackstart.practice.replay.bench import READY, inventory_with_changes
+from blackstart.predict.power.outlook import calculate_outlook
+from blackstart.predict.power.setup import build_power_setup
 from tests.support.paths import ROOT
 from tests.support.rack.command import eventually, on, rack, slowness
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom

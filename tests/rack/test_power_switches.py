@@ -20,10 +20,10 @@ from pathlib import Path
 import pytest
 from ruamel.yaml import YAML
 
+from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
-from blackstart.rack import client, enter
-from blackstart.rack.topology import PVE
-from blackstart.safety.open_faults import open_faults
+from blackstart.practice.rack import client, enter
+from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, on, reachable, slowness
 from tests.support.rack.drills import BOUND_S, COLOURING, INVENTORY

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.forecast.model import Proposal
 from blackstart.loader.inventory import load
+from blackstart.predict.forecast.model import Proposal
 from blackstart.reports.drill.summary import Summary
 from tests.rack.verify_commands import BACKUPS_S, RESET_S, VERIFY_S, _idle, typed
 from tests.support.rack.command import eventually, on, rack, slowness

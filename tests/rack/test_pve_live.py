@@ -16,8 +16,12 @@ import requests
 from proxmoxer import ProxmoxAPI
 from proxmoxer.tools import Tasks
 
-from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.standins.pve.shipping import (
+    BLIND_TOKEN,
+    FULL_TOKEN,
+    blind_token_value,
+)
+from blackstart.practice.rack.topology import PVE
 from tests.contract.conftest import vendor
 from tests.support.rack.command import eventually, on, rack
 from tests.support.vendors.pve_client import Api

@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from blackstart.rack.seed import dns as zones
-from blackstart.rack.seed import maas
-from blackstart.rack.topology import PVE, Guest
+from blackstart.practice.rack.seed import dns as zones
+from blackstart.practice.rack.seed import maas
+from blackstart.practice.rack.topology import PVE, Guest
 from tests.support.rack.command import eventually, on, rack
 
 GUEST = "/usr/lib/blackstart-rack/guest"

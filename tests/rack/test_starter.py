@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.safety.journal import journals, read
+from blackstart.drills.safety.journal import journals, read
 from tests.support.common import wheel
 from tests.support.rack.command import eventually
 

@@ -24,7 +24,7 @@ import pytest
 
 from blackstart.model.pacing import WAITED
 from blackstart.pace import VARIABLE
-from blackstart.rack.network import HANDLE
+from blackstart.practice.rack.network import HANDLE
 from blackstart.reports.drill.allure_program import (
     cache_directory,
     ensure_allure_installed,

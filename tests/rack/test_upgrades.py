@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.rack.network import HANDLE
+from blackstart.practice.rack.network import HANDLE
 from tests.rack.verify_commands import as_new
 from tests.support.rack.command import on
 from tests.support.rack.drills import INVENTORY

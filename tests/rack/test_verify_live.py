@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import enter
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack import enter
+from blackstart.practice.rack.topology import PVE
 from tests.rack.verify_commands import VERIFY_S, Decided, Typed, as_new, typed
 
 __all__ = ["as_new"]

@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.topology import PVE
 from tests.rack.verify_commands import VERIFY_S, Decided, Key, Typed, as_new, typed
 from tests.support.paths import ROOT
 from tests.support.rack.command import on, rack

@@ -7,11 +7,11 @@ import os
 
 import pytest
 
-from blackstart.rack import host
-from blackstart.rack.errors import MachineError
-from blackstart.rack.phases import Phases
-from blackstart.rack.twin_demo import image, tour
-from blackstart.rack.twin_demo.tour import require_detection
+from blackstart.practice.rack import host
+from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.phases import Phases
+from blackstart.practice.rack.twin_demo import image, tour
+from blackstart.practice.rack.twin_demo.tour import require_detection
 
 DETECTED = {
     "check": "twin_runs_units",

@@ -30,11 +30,11 @@ from unittest.mock import patch
 
 from ruamel.yaml import YAML
 
+from blackstart.drills.safety.halt import halt, resume
+from blackstart.drills.safety.journal import Entry, Journal
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import load
-from blackstart.safety.halt import halt, resume
-from blackstart.safety.journal import Entry, Journal
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 from tests.simulation.journal_text import Telling
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness

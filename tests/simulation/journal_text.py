@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.safety.journal import Entry
-from blackstart.simulation.clock import BEGAN_AT
+from blackstart.drills.safety.journal import Entry
+from blackstart.practice.simulation.clock import BEGAN_AT
 
 TELLS = {
     "drill.begin": ("budget_s",),

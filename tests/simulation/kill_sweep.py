@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from unittest.mock import patch
 
+from blackstart.drills.faults.base import FaultPlan, Proof
+from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.safety.open_faults import Survey
 from blackstart.drivers.base import Site
-from blackstart.faults.base import FaultPlan, Proof
-from blackstart.faults.planned_undo import PlannedUndo
 from blackstart.model.fault_table import kind_of
-from blackstart.safety.open_faults import Survey
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness, promises
 from tests.support.drills.kill_points import AGAIN, Kill, Reaper, Swept, fingerprint
@@ -137,5 +137,7 @@ def sweep_proving_nothing(root: Path) -> Swept:
 
 def sweep_forgetting(root: Path) -> Swept:
     """Where ``recover`` finds no open fault."""
-    with patch("blackstart.drill.recover.find_open_faults", lambda *_, **__: Survey((), ())):
+    with patch(
+        "blackstart.drills.engine.recover.find_open_faults", lambda *_, **__: Survey((), ())
+    ):
         return sweep(root, "nas-block")

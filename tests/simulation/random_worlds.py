@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
-from blackstart.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import Lies
 
 TARGETS: Mapping[str, tuple[str, ...]] = {
     "reboot": ("a1", "a2"),

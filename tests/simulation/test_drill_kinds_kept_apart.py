@@ -9,23 +9,23 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.faults.reboot import reboot
-from blackstart.faults.service_stop import stop_service
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.faults.service_stop import stop_service
+from blackstart.drills.safety.chain import next_chain_link
+from blackstart.drills.safety.guards.consent import clock_is_behind
+from blackstart.drills.safety.guards.practised import count_watched_passes
+from blackstart.drills.safety.open_faults import open_faults
 from blackstart.model.site_kind import SiteKind
-from blackstart.monitoring.notify import list_journal_files
+from blackstart.practice.simulation.clock import EPOCH
+from blackstart.practice.simulation.drivers import simulated_site
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.drill_runs import runs_of_drills
 from blackstart.reports.history.record import history
-from blackstart.safety.chain import next_chain_link
-from blackstart.safety.guards.consent import clock_is_behind
-from blackstart.safety.guards.practised import count_watched_passes
-from blackstart.safety.open_faults import open_faults
-from blackstart.simulation.clock import EPOCH
-from blackstart.simulation.drivers import simulated_site
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
+from blackstart.verify.automation.notify import list_journal_files
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of, twins_of

@@ -14,16 +14,20 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import default_invariants
 from blackstart.drivers.time import SystemClock
-from blackstart.faults.reboot import reboot
-from blackstart.forecast.collect import calculate_expectation, read_boots
-from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
-from blackstart.forecast.model import STEP, Occasion
-from blackstart.forecast.past_boots import PastBoots
-from blackstart.invariants import default_invariants
 from blackstart.model.observed import Observed
 from blackstart.model.verdict import Verdict
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, DrillForecaster, inputs_of_a_drill
+from blackstart.practice.simulation.clock import EPOCH
+from blackstart.practice.simulation.drivers import simulated_site
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
+from blackstart.predict.forecast.collect import calculate_expectation, read_boots
+from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, Expectation
+from blackstart.predict.forecast.model import STEP, Occasion
+from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import Summary, summarise, write_summary
@@ -32,10 +36,6 @@ from blackstart.reports.evidence.pack import pack, verify_pack
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import history_as_json, print_history
-from blackstart.simulation.clock import EPOCH
-from blackstart.simulation.drivers import simulated_site
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
 from tests.support.drills.harness import Harness
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
@@ -192,7 +192,7 @@ def test_forecast_saves_past_boot_times_read_in_time_and_does_not_wait_for_a_hun
             over.wait(600)
         return dict.fromkeys(hosts, Observed(source="ssh", value=PastBoots()))
 
-    monkeypatch.setattr("blackstart.forecast.collect.past_boots", past_boots)
+    monkeypatch.setattr("blackstart.predict.forecast.collect.past_boots", past_boots)
     monkeypatch.setattr("blackstart.plugin.drill_forecast.JOURNALS_S", 0 if hangs else 600)
     monkeypatch.setattr("blackstart.plugin.drill_forecast.CALCULATION_S", 600)
     harness = harness_at(tmp_path)
@@ -210,7 +210,7 @@ def test_forecast_saves_past_boot_times_read_in_time_and_does_not_wait_for_a_hun
 def test_forecast_does_not_query_an_unreachable_host_for_its_past_boot_times(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("blackstart.forecast.collect.past_boots", defect)
+    monkeypatch.setattr("blackstart.predict.forecast.collect.past_boots", defect)
     site = site_of(World(SITE))
     facts = site.facts()
     silent = facts.hosts["a1"].model_copy(update={"boot_id": Observed(source="ssh", error="away")})

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.errors import Refusal, Rejected
 from blackstart.model.inventory import Inventory
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
 from tests.support.drills import command_line
 from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
@@ -95,7 +95,7 @@ def test_longer_outage_needs_a_longer_consent(tmp_path: Path) -> None:
 def test_lease_of_more_than_an_hour_is_refused_before_the_fault(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("blackstart.simulation.snapshot.LEASE_S", 86_400.0)
+    monkeypatch.setattr("blackstart.practice.simulation.snapshot.LEASE_S", 86_400.0)
     harness = Harness(tmp_path, World(site(), Lies()))
     with pytest.raises(Rejected, match="a DHCP lease lasts 24h00m"):
         SCENARIOS[DHCP_OUTAGE](harness.drill(), "dns2")

@@ -14,9 +14,9 @@ from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.drivers import SimulatedProbes
-from blackstart.simulation.snapshot import snapshot
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.drivers import SimulatedProbes
+from blackstart.practice.simulation.snapshot import snapshot
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of

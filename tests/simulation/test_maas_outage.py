@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import DriverError, Refusal
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.invariants.drill_evidence import seen
@@ -65,7 +65,7 @@ def test_drill_is_refused_while_maas_reports_dhcpd_as_dead(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     dead = WELL.model_copy(update={"racks": seen((rack("dead"),))})
-    monkeypatch.setattr("blackstart.simulation.snapshot.QUIET_MAAS", dead)
+    monkeypatch.setattr("blackstart.practice.simulation.snapshot.QUIET_MAAS", dead)
     with pytest.raises(Refusal, match="MAAS reports dhcpd on maas as dead"):
         Harness(tmp_path, World(shared_site())).run(fault_of("service-restart"))
 

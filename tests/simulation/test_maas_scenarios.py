@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.plugin.targets import SERVING
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Harness
 from tests.support.drills.maas_scenarios import (
     MAAS_OUTAGE,

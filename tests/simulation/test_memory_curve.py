@@ -6,10 +6,10 @@ from dataclasses import replace
 from xml.etree.ElementTree import fromstring
 
 from blackstart import fill_memory
-from blackstart.drill.memory_watch import PERIOD_S, MemoryWatch
+from blackstart.drills.engine.memory_watch import PERIOD_S, MemoryWatch
+from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.memory_fill import Unmount
 from blackstart.errors import TimedOut
-from blackstart.faults.base import FaultPlan, Reversibility
-from blackstart.faults.memory_fill import Unmount
 from blackstart.model.memory_samples import MemorySample, MemorySeries
 from blackstart.model.samples import Sample, Series
 from blackstart.reports.drill import memory_curve

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import DrillFailed
+from blackstart.drills.engine import DrillFailed
 from blackstart.loader.inventory import load
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT

@@ -7,22 +7,26 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import DrillUnproven
-from blackstart.drill.strength import BlockHolds, TunedFault, tune
+from blackstart.drills.engine import DrillUnproven
+from blackstart.drills.engine.strength import BlockHolds, TunedFault, tune
+from blackstart.drills.faults.base import Fault
+from blackstart.drills.faults.nas import (
+    block_ports_on_nas,
+    stop_nas_file_server,
+    unexport_nas_shares,
+)
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.faults.registry import changes_of
 from blackstart.errors import Refusal, Rejected
-from blackstart.faults.base import Fault
-from blackstart.faults.nas import block_ports_on_nas, stop_nas_file_server, unexport_nas_shares
-from blackstart.faults.reboot import reboot
-from blackstart.faults.registry import changes_of
 from blackstart.loader.inventory import load
 from blackstart.model.consent_entry import Consent
 from blackstart.model.fault_parameters import Value
 from blackstart.model.inventory import Inventory
 from blackstart.plugin.targets import SERVING
+from blackstart.practice.simulation import world as simulation
+from blackstart.practice.simulation.host import Unit
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.summary import write_summary
-from blackstart.simulation import world as simulation
-from blackstart.simulation.host import Unit
-from blackstart.simulation.world import World
 from tests.support.drills.fault_families import CASES, promises
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT

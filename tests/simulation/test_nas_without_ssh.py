@@ -11,7 +11,7 @@ import pytest
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
 from tests.support.sites.nas_without_ssh import site

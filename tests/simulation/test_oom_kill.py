@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 
 from blackstart import fill_memory_until_oom, oom_kill
-from blackstart.drill import DrillFailed
+from blackstart.drills.engine import DrillFailed
 from blackstart.errors import ScenarioError
 from blackstart.loader.inventory import load
 from blackstart.model.service_target import ServiceTarget
+from blackstart.practice.simulation.world import Lies, World
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
-from blackstart.simulation.world import Lies, World
 from tests.support.drills.harness import Harness
 from tests.support.drills.service_drills import FILE, run_to_end, run_to_open_fault
 

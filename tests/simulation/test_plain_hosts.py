@@ -12,11 +12,11 @@ from blackstart import (
     renew_lease,
     sync_maas_images,
 )
-from blackstart.drill import DrillFailed
+from blackstart.drills.engine import DrillFailed
 from blackstart.errors import InventoryError, Refusal
 from blackstart.loader.inventory import load, parse
 from blackstart.model.subjects import subjects_of
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import DrillFailed
-from blackstart.faults.reboot import reboot
-from blackstart.invariants import guests_boot
-from blackstart.simulation.world import World
+from blackstart.drills.engine import DrillFailed
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
+from blackstart.practice.simulation.world import World
 from tests.support.copies.rehearsal_scenario import SCENARIO, TURN
 from tests.support.copies.upgrade_scenario import (
     Told,
@@ -39,7 +39,7 @@ def test_upgrade_rehearsal_progress_output_names_the_current_step(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     notes: list[str] = []
-    monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 0.0)
+    monkeypatch.setattr("blackstart.drills.engine.reminder.EVERY_S", 0.0)
     monkeypatch.setattr(Watcher, "note", lambda _, text: notes.append(text))
     tried(Told(job="running 1"), drilled=True)
     prefix = "still waiting for the copy of box "
@@ -53,7 +53,7 @@ def test_long_drill_wait_repeatedly_prints_the_awaited_condition_and_the_recover
     def never() -> bool:
         return False
 
-    monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 2.0)
+    monkeypatch.setattr("blackstart.drills.engine.reminder.EVERY_S", 2.0)
     harness = Harness(tmp_path, World(shared_site()))
     drill = harness.drill()
     with drill.fault(reboot("a1")):

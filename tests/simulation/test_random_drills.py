@@ -12,12 +12,12 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.drill import Drill
+from blackstart.drills.engine import Drill
+from blackstart.drills.safety.halt import halt, resume
+from blackstart.drills.safety.journal import Entry, Journal
 from blackstart.errors import BlackstartError
-from blackstart.safety.halt import halt, resume
-from blackstart.safety.journal import Entry, Journal
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.kill_points import scratch

@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drills.faults.base import PLAN
+from blackstart.drills.faults.registry import changes_of
+from blackstart.drills.safety.journal import FILE_NAME
 from blackstart.errors import JournalError
-from blackstart.faults.base import PLAN
-from blackstart.faults.registry import changes_of
 from blackstart.loader.inventory import load
 from blackstart.model.undo import Redeploy
-from blackstart.safety.journal import FILE_NAME
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill import DrillFailed, DrillUnproven
-from blackstart.drill.forecasting import describe_drill_for_forecast
-from blackstart.faults.reboot import reboot
-from blackstart.rehearsal import copy_inspection as copy_look
-from blackstart.rehearsal.faults import restore_and_start_guests
-from blackstart.rehearsal.model import RestoreBatch
-from blackstart.simulation.world import World
+from blackstart.copies.rehearsal import copy_inspection as copy_look
+from blackstart.copies.rehearsal.faults import restore_and_start_guests
+from blackstart.copies.rehearsal.model import RestoreBatch
+from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.engine.forecasting import describe_drill_for_forecast
+from blackstart.drills.faults.reboot import reboot
+from blackstart.practice.simulation.world import World
 from tests.support.copies.rehearsal_scenario import SCENARIO, SCENARIOS, TURN
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies

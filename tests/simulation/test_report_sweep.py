@@ -16,11 +16,11 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.drill import DrillFailed, DrillUnproven
-from blackstart.drill.clock import DrillAborted
-from blackstart.faults.base import Fault
-from blackstart.safety.journal import Journal
-from blackstart.simulation.world import Lies, World
+from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.engine.clock import DrillAborted
+from blackstart.drills.faults.base import Fault
+from blackstart.drills.safety.journal import Journal
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, promises, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
@@ -90,7 +90,7 @@ class Disk:
             self.torn = True
             return real(handle, data[: len(data) // 2])
 
-        with patch("blackstart.safety.journal.os.write", write):
+        with patch("blackstart.drills.safety.journal.os.write", write):
             yield
 
 

@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from blackstart.faults.base import Proof, Reversibility
-from blackstart.faults.service_base import ServiceFault
+from blackstart.drills.faults.base import Proof, Reversibility
+from blackstart.drills.faults.service_base import ServiceFault
 from blackstart.model.changes import StopUnit
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.hosts.fake_docker import EngineHost

@@ -8,17 +8,17 @@ from typing import Any
 
 import pytest
 
+from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import Unproven, UsageError
-from blackstart.faults.reboot import reboot
-from blackstart.monitoring.message import compose_drill_message
+from blackstart.practice.simulation.drivers import simulated_site
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.allure_results import environment, write_result
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.pack import pack, verify_pack
-from blackstart.simulation.drivers import simulated_site
-from blackstart.simulation.world import World
+from blackstart.verify.automation.message import compose_drill_message
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness

@@ -21,10 +21,10 @@ from click.testing import CliRunner, Result
 from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError
-from blackstart.monitoring import systemd
-from blackstart.monitoring.schedule import Schedule, format_service
 from blackstart.reports.evidence.pack import PAGE, unzip, verify_pack
 from blackstart.runtime import location
+from blackstart.verify.automation import systemd
+from blackstart.verify.automation.schedule import Schedule, format_service
 from tests import preloaded
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
@@ -37,9 +37,9 @@ from pathlib import Path
 import pytest
 sys.path.insert(0, {str(ROOT)!r})
 from blackstart.reports.drill import files
-from blackstart.safety.journal import Journal
+from blackstart.drills.safety.journal import Journal
 from tests.support.sites.simulated import site_of
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 
 told = json.loads(Path("world.json").read_text())
 write = Journal.write
@@ -61,8 +61,8 @@ def site(inventory):
 """
 SCENARIO = """
 import pytest
-from blackstart.faults.reboot import reboot
-from blackstart.invariants import guests_boot
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
 
 @pytest.mark.drill(fault="reboot", budget="5m")
 def test_reboot(drill, node):

@@ -10,20 +10,20 @@ from unittest.mock import Mock
 import pytest
 from pydantic import ValidationError
 
-from blackstart.drill import Drill
+from blackstart.drills.engine import Drill
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.faults.service_stop import stop_service
+from blackstart.drills.safety.guard import GUARDS, guard_names, run_guards
+from blackstart.drills.safety.halt import halt
+from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.errors import Refusal
-from blackstart.faults.reboot import reboot
-from blackstart.faults.service_stop import stop_service
 from blackstart.model.inventory import Inventory
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import key_points_of
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
-from blackstart.safety.guard import GUARDS, guard_names, run_guards
-from blackstart.safety.halt import halt
-from blackstart.safety.lease import hold_site_lock
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
 from tests.support.drills.fault_families import mark, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.guards.refusal_cases import REFUSED

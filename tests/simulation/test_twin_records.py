@@ -15,12 +15,13 @@ from click.testing import CliRunner
 from blackstart import cold_start
 from blackstart.cli.evidence import evidence
 from blackstart.cli.schedule import schedule
+from blackstart.copies.twin.site.record import record_failed_boot
+from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import Unproven
-from blackstart.faults.reboot import reboot
 from blackstart.model.site_kind import TWIN_LIMITS
-from blackstart.monitoring import notify
-from blackstart.monitoring.home_assistant import messages
-from blackstart.monitoring.publish import read_status, render_metrics, render_page
+from blackstart.practice.simulation.clock import EPOCH
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.allure_results import environment, write_result
 from blackstart.reports.drill.contents import load_report_contents
@@ -36,10 +37,9 @@ from blackstart.reports.history.hosts import Method
 from blackstart.reports.history.record import history
 from blackstart.reports.history.status import Status
 from blackstart.reports.history.table import history_as_json
-from blackstart.simulation.clock import EPOCH
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
-from blackstart.twin.site.record import record_failed_boot
+from blackstart.verify.automation import notify
+from blackstart.verify.automation.home_assistant import messages
+from blackstart.verify.automation.publish import read_status, render_metrics, render_page
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import promises, shared_site
 from tests.support.drills.harness import Harness
@@ -134,7 +134,7 @@ def test_report_includes_a_twin_drill_among_real_drills_only_when_given_its_resu
 def test_twin_drill_is_labelled_as_twin_in_junit_and_allure_results(tmp_path: Path) -> None:
     (tmp_path / "as_twins.py").write_text(
         "from dataclasses import replace\n"
-        "from blackstart.simulation import drivers\n"
+        "from blackstart.practice.simulation import drivers\n"
         "simulated = drivers.simulated_site\n"
         "drivers.simulated_site = lambda it: replace(simulated(it), simulated=False, twin=True)\n"
     )

@@ -10,17 +10,17 @@ from typing import Any
 
 import pytest
 
+from blackstart.copies.rehearsal import upgrade as copy_upgrade
+from blackstart.copies.rehearsal import upgrade_transfer
+from blackstart.copies.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
+from blackstart.copies.rehearsal.report import Outcome
+from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unproven
-from blackstart.rehearsal import upgrade as copy_upgrade
-from blackstart.rehearsal import upgrade_transfer
-from blackstart.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
-from blackstart.rehearsal.report import Outcome
-from blackstart.rehearsal.steps import NOT_STARTED
+from blackstart.predict.upgrades.model import Image, Package
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page
-from blackstart.upgrades.model import Image, Package
 from tests.support.copies.upgrade_scenario import (
     BOOT_S,
     HAD,

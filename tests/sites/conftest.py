@@ -13,7 +13,7 @@ from blackstart.connect import wiring
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import FINDINGS, decide
-from blackstart.verification.preconditions import PROBLEMS, precondition_findings
+from blackstart.verify.verification.preconditions import PROBLEMS, precondition_findings
 from tests.support.checks.check_runner import CHECKS
 from tests.support.sites import site_loader
 

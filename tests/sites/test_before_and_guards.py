@@ -14,10 +14,10 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.connect import wiring
+from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.safety.guard import GUARDS, Request, run_guards
 from blackstart.drivers.sections import SectionOutput
-from blackstart.faults.base import FaultPlan, Reversibility
-from blackstart.safety.guard import GUARDS, Request, run_guards
-from blackstart.verification import checks
+from blackstart.verify.verification import checks
 from tests.support.sites.ceph_site import ceph
 from tests.support.sites.editable_site import Lab
 from tests.support.sites.k3s_site import LOGIN, ON_NODES, k3s_facts

@@ -19,19 +19,19 @@ from click.testing import CliRunner
 from blackstart.cli import verify as verify_command
 from blackstart.cli.verify_hosts import read_named
 from blackstart.connect import wiring
-from blackstart.drill.undeclared import (
+from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
     with_undeclared_guests_after,
     with_undeclared_guests_before,
 )
+from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.invariants.nothing_else_changed import nothing_else_changed
+from blackstart.drills.safety.guard import Request, run_guards
 from blackstart.drivers.proxmox import pvesh
 from blackstart.drivers.sections import SectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
-from blackstart.faults.base import FaultPlan, Reversibility
-from blackstart.invariants.base import DrillEvidence
-from blackstart.invariants.nothing_else_changed import nothing_else_changed
-from blackstart.safety.guard import Request, run_guards
 from tests.support.sites import site_loader
 from tests.support.sites.editable_site import (
     ASKED_GUARDS,

@@ -5,16 +5,16 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.connect import wiring
-from blackstart.drill.preflight import with_present_placement
-from blackstart.drill.undeclared import add_running_guests_to_plan
-from blackstart.faults.base import FaultPlan, Reversibility
-from blackstart.faults.guest_stop import stop_guest
-from blackstart.forecast.collect import calculate_expectation
-from blackstart.forecast.model import Occasion
-from blackstart.graph.builder import boot_inputs
+from blackstart.drills.engine.preflight import with_present_placement
+from blackstart.drills.engine.undeclared import add_running_guests_to_plan
+from blackstart.drills.faults.base import FaultPlan, Reversibility
+from blackstart.drills.faults.guest_stop import stop_guest
+from blackstart.drills.safety.guard import Request, run_guards
 from blackstart.model.act import parse_act
 from blackstart.model.impact import impact
-from blackstart.safety.guard import Request, run_guards
+from blackstart.predict.forecast.collect import calculate_expectation
+from blackstart.predict.forecast.model import Occasion
+from blackstart.predict.graph.builder import boot_inputs
 from tests.support.sites.editable_site import ASKED_GUARDS, Lab, inventory_of, verify
 
 

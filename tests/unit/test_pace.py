@@ -17,21 +17,21 @@ from tests.support.paths import ROOT
 RACK = ROOT / "inventory/rack.yaml"
 # Modules whose bounds a drill on the rack meets, and one bound of each.
 BOUNDS = {
-    "blackstart.collect.circumstances": "COMMAND_S",
-    "blackstart.collect.host.boot": "DEADLINE_S",
-    "blackstart.collect.site": "DEADLINE_S",
+    "blackstart.observe.collect.circumstances": "COMMAND_S",
+    "blackstart.observe.collect.host.boot": "DEADLINE_S",
+    "blackstart.observe.collect.site": "DEADLINE_S",
     "blackstart.drivers.k3s": "CALL_S",
     "blackstart.drivers.maas.api": "READ_S",
     "blackstart.drivers.names": "TIMEOUT_S",
     "blackstart.drivers.proxmox.api": "READ_S",
     "blackstart.drivers.ssh.connection": "CONNECT_S",
     "blackstart.drivers.tls": "TIMEOUT_S",
-    "blackstart.faults.reboot": "BITE_WINDOW_S",
-    "blackstart.faults.running_guests": "LOOK_TIMEOUT_S",
-    "blackstart.collect.looking": "WHOLE_S",
-    "blackstart.probes.mount": "LOGIN_S",
-    "blackstart.rack.qemu": "QMP_TIMEOUT_S",
-    "blackstart.safety.deadman": "COMMAND_TIMEOUT_S",
+    "blackstart.drills.faults.reboot": "BITE_WINDOW_S",
+    "blackstart.drills.faults.running_guests": "LOOK_TIMEOUT_S",
+    "blackstart.observe.collect.looking": "WHOLE_S",
+    "blackstart.observe.probes.mount": "LOGIN_S",
+    "blackstart.practice.rack.qemu": "QMP_TIMEOUT_S",
+    "blackstart.drills.safety.deadman": "COMMAND_TIMEOUT_S",
     "blackstart.connect.wiring": "GREETING_S",
 }
 PRINT = """

@@ -30,8 +30,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.pace import paced
 from blackstart.plugin.engine import CONNECT_S, connect_scheduler
 from blackstart.runtime.invocation import module_command
-from blackstart.safety.private import private_directory, write_private
-from blackstart.verification.request import Twins
+from blackstart.runtime.permissions import private_directory, write_private
+from blackstart.verify.verification.request import Twins
 
 MEMORY = "MEMORY"
 """Dask's conventional name for the resource of a worker's memory, in bytes."""

@@ -11,12 +11,12 @@ from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.progress import Progress, Status
 from blackstart.cli.twins.trials import TrialThreads, new_settings, trial_factory
 from blackstart.connect.access import ssh_runner, ssh_targets
+from blackstart.copies.twin import shell
+from blackstart.copies.twin.loss import Loss
+from blackstart.copies.twin.trial import READING, Settings, Trial
+from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
 from blackstart.model.inventory import Inventory
-from blackstart.suites.model import Suite
-from blackstart.twin import shell
-from blackstart.twin.loss import Loss
-from blackstart.twin.trial import READING, Settings, Trial
-from blackstart.twin.upgrade.modifying import ModifyingTrial
+from blackstart.observe.suites.model import Suite
 
 POLL_S = 0.5
 

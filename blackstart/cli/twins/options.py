@@ -11,8 +11,8 @@ from typing import Any, TypeVar
 import click
 
 from blackstart.cli import verify_change
+from blackstart.copies.twin.change.model import Change
 from blackstart.errors import UsageError
-from blackstart.twin.change.model import Change
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -137,8 +137,8 @@ def take_twin_options(
         if stray := next((name for name, value in values.items() if value), None):
             raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
         return None
-    from blackstart.twin.resources import parse_limit
-    from blackstart.twin.stored import cache_directory
+    from blackstart.copies.twin.resources import parse_limit
+    from blackstart.copies.twin.stored import cache_directory
 
     limit = parse_limit(values["twin_limit"], upgrade=upgrade)
     kept = cache_directory(values["twin_cache"])

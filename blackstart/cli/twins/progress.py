@@ -21,7 +21,7 @@ from blackstart.ui.console import Console
 from blackstart.ui.progress import REDRAW_S, can_redraw, redirecting_progress
 
 if TYPE_CHECKING:
-    from blackstart.twin.trial import Trial
+    from blackstart.copies.twin.trial import Trial
 
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""

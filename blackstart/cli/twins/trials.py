@@ -10,25 +10,25 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.cli.twins.options import TwinOptions
+from blackstart.copies.twin import emulator, findings
+from blackstart.copies.twin.change import findings as change_findings
+from blackstart.copies.twin.change import suites
+from blackstart.copies.twin.change.trial import ChangeTrial
+from blackstart.copies.twin.coverage import assess_twin, coverage_document
+from blackstart.copies.twin.guests.trials import boot_guests
+from blackstart.copies.twin.loss import BOOTS, CLAIMS
+from blackstart.copies.twin.races.report import summary_lines
+from blackstart.copies.twin.races.trial import find_races
+from blackstart.copies.twin.trial import Settings, Trial
+from blackstart.copies.twin.upgrade import findings as upgrade_findings
+from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
+from blackstart.copies.twin.upgrade.trial import UpgradeTrial
 from blackstart.model.act import UPGRADE
 from blackstart.model.finding import Breaks, Finding, Origin, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.secrets import resolve_path
-from blackstart.twin import emulator, findings
-from blackstart.twin.change import findings as change_findings
-from blackstart.twin.change import suites
-from blackstart.twin.change.trial import ChangeTrial
-from blackstart.twin.coverage import assess_twin, coverage_document
-from blackstart.twin.guests.trials import boot_guests
-from blackstart.twin.loss import BOOTS, CLAIMS
-from blackstart.twin.races.report import summary_lines
-from blackstart.twin.races.trial import find_races
-from blackstart.twin.trial import Settings, Trial
-from blackstart.twin.upgrade import findings as upgrade_findings
-from blackstart.twin.upgrade.modifying import ModifyingTrial
-from blackstart.twin.upgrade.trial import UpgradeTrial
-from blackstart.verification.request import Twins
+from blackstart.verify.verification.request import Twins
 
 Echo = Callable[[str], None]
 

@@ -19,14 +19,14 @@ from blackstart.cli.twins.options import TwinOptions
 from blackstart.cli.twins.progress import Status
 from blackstart.cli.twins.trials import TrialThreads, new_settings, result_of, trial_factory
 from blackstart.connect.access import ssh_targets
+from blackstart.copies.twin.host import describe
+from blackstart.copies.twin.resources import OVERHEAD_MIB, Resources, available_mib
+from blackstart.copies.twin.trial import Trial
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import BlackstartError
 from blackstart.model.inventory import Inventory
 from blackstart.runtime.directories import user_state_directory
-from blackstart.twin.host import describe
-from blackstart.twin.resources import OVERHEAD_MIB, Resources, available_mib
-from blackstart.twin.trial import Trial
-from blackstart.verification.request import Twins
+from blackstart.verify.verification.request import Twins
 
 REPORT_S = 2.0
 Report = Callable[[Status], None]

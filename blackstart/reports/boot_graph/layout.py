@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.graph.cycles import BootDependencyCycle
-from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import (
     BootGraph,
     BootGraphPartKind,
@@ -19,6 +17,8 @@ from blackstart.model.boot_graph import (
     Part,
     reachable_parts,
 )
+from blackstart.predict.graph.cycles import BootDependencyCycle
+from blackstart.predict.graph.outlook import Outlook
 
 WIDTHS = (0.75, 1.05, 1.95, 2.0, 2.35, 1.9, 1.75)
 HEADS = (

@@ -12,16 +12,16 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.forecast import report as forecast
-from blackstart.forecast.expectation import Expectation
-from blackstart.graph.cycles import BootDependencyCycle
-from blackstart.graph.failures import Shared
-from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import BootGraphPartKind, Link, LinkKind, Order
 from blackstart.model.printable import printable
 from blackstart.model.quantities import format_duration
 from blackstart.model.text import join_first
 from blackstart.model.verdict import Verdict
+from blackstart.predict.forecast import report as forecast
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.graph.cycles import BootDependencyCycle
+from blackstart.predict.graph.failures import Shared
+from blackstart.predict.graph.outlook import Outlook
 from blackstart.reports.boot_graph.words import (
     count_problems,
     describe_cycle_effect,

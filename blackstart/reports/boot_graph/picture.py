@@ -16,12 +16,12 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch, Patch, Rectangle
 from matplotlib.path import Path as Way
 
-from blackstart.graph.cycles import parts_that_never_start
-from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Order, Part
 from blackstart.model.boot_schedule import Expected
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
+from blackstart.predict.graph.cycles import parts_that_never_start
+from blackstart.predict.graph.outlook import Outlook
 from blackstart.reports.boot_graph.layout import (
     BOX,
     CYCLE_HEAD,

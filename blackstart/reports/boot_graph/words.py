@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from blackstart.graph.cycles import BootDependencyCycle
-from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import BootGraphPartKind, Part
 from blackstart.model.boot_schedule import Expected
 from blackstart.model.quantities import format_duration
 from blackstart.model.text import count
+from blackstart.predict.graph.cycles import BootDependencyCycle
+from blackstart.predict.graph.outlook import Outlook
 
 _TITLES = {
     BootGraphPartKind.POWER: "power",

@@ -37,7 +37,7 @@ from blackstart.reports.drill.drill_pages import DRILLS, update_drill_pages
 from blackstart.reports.drill.overview import MARK, Allure
 from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.safety.private import write_private
+from blackstart.runtime.permissions import write_private
 
 # --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #

@@ -20,7 +20,7 @@ from blackstart.reports.drill.allure_results import STATUS, drill_of
 from blackstart.reports.drill.contents import Contents
 from blackstart.reports.drill.latest import Latest
 from blackstart.reports.history.record import Attempt
-from blackstart.safety.private import write_private
+from blackstart.runtime.permissions import write_private
 
 MAX_RUNS = 30
 """How many runs of a scenario are in Allure's history; the overview lists all."""

@@ -15,16 +15,16 @@ import allure_commons
 import pytest
 from allure_commons.model2 import TestResult
 
+from blackstart.drills.safety.terms import Note
 from blackstart.errors import BlackstartError
 from blackstart.model.questions import TITLES
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict
+from blackstart.observe.suites.model import Outcome
 from blackstart.reports.drill import story
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summary_of
-from blackstart.safety.terms import Note
-from blackstart.suites.model import Outcome
 
 JUDGING = "judge"
 

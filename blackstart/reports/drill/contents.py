@@ -12,10 +12,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import JournalError
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import Verdict, worst
-from blackstart.power.page import saved_forecast_files
+from blackstart.predict.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.budget import Budget, applied_budget
 from blackstart.reports.drill.directory import read_directory
@@ -30,8 +32,6 @@ from blackstart.reports.history.record import STORED_DRILLS, Attempt, StoredDril
 from blackstart.reports.questions import Row
 from blackstart.reports.survival.collect import survival_of_drills
 from blackstart.reports.survival.model import Survival
-from blackstart.safety import journal
-from blackstart.safety.drill_cache import READ_ERRORS
 
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
 FOUND = "blackstart.errors.Found: "

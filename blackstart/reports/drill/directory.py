@@ -10,6 +10,9 @@ from typing import Any, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
+from blackstart.drills.safety.afterwards import TOLD
+from blackstart.drills.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
+from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.differences import Difference
 from blackstart.model.facts import SiteFacts
@@ -18,9 +21,6 @@ from blackstart.model.site_kind import SiteKind
 from blackstart.model.subjects import Subject
 from blackstart.model.verdict import Judgement
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.safety.afterwards import TOLD
-from blackstart.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
-from blackstart.safety.open_faults import PUT_BACK
 
 SAMPLES = "samples.json"
 FACTS_BEFORE = "facts-before.json"

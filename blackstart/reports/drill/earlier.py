@@ -12,19 +12,27 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.drill_cache import DrillCache
 from blackstart.errors import JournalError
-from blackstart.forecast.model import SETTINGS, STEP, Forecast, Measured, Occasion, PastDrill, Seen
 from blackstart.model.act import COLD_START
 from blackstart.model.observed import Observed, Record
 from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.verdict import MEASURED
+from blackstart.predict.forecast.model import (
+    SETTINGS,
+    STEP,
+    Forecast,
+    Measured,
+    Occasion,
+    PastDrill,
+    Seen,
+)
 from blackstart.reports.drill.directory import FACTS_BEFORE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, Summary
-from blackstart.safety import journal
-from blackstart.safety.drill_cache import DrillCache
 
 BOOTS = (COLD_START, "power-cut", "hard-reset", "reboot")
 LAST_STOPS = 3

@@ -9,7 +9,7 @@ from blackstart.errors import missing_dependency_error
 from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
 from blackstart.reports.drill.summary import Summary, summary_of, write_summary
-from blackstart.safety.private import make_tree_private, write_private
+from blackstart.runtime.permissions import make_tree_private, write_private
 
 
 def write_files(directory: Path, *, pictures: bool = True) -> Summary:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.invariants.came_back import NAME as CAME_BACK
+from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.coverage import Coverage
 from blackstart.model.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.quantities import format_duration
@@ -13,13 +13,13 @@ from blackstart.model.questions import repeats_comparison
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.text import join_first
 from blackstart.model.verdict import Verdict
+from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.drill_runs import finding_ids
-from blackstart.suites.judge import NAME as SUITE
 
 MOST = 5
 """How many items of a list are named; the rest are counted."""

@@ -12,15 +12,15 @@ from datetime import datetime
 from textwrap import shorten
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.forecast.report import measured_score
-from blackstart.invariants.addresses_return import NAME as ADDRESSES_RETURN
+from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.model.host_comparison import COLUMNS
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.text import join_first
 from blackstart.model.verdict import Verdict
-from blackstart.power import picture
-from blackstart.power.page import add_forecasts
+from blackstart.predict.forecast.report import measured_score
+from blackstart.predict.power import picture
+from blackstart.predict.power.page import add_forecasts
 from blackstart.reports.drill import memory_curve, question_table, repairs, runs, track, trend
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.invariants.came_back import NAME as CAME_BACK
+from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.coverage import Coverage
 from blackstart.model.fault_table import kind_of
 from blackstart.model.host_comparison import COPY_OF, HostComparison

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.forecast.model import Score
-from blackstart.forecast.scoring import score
+from blackstart.predict.forecast.model import Score
+from blackstart.predict.forecast.scoring import score
 from blackstart.reports.drill.earlier import past_drill
 from blackstart.reports.drill.summary import summarise
 

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import BlackstartError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
@@ -17,8 +19,6 @@ from blackstart.reports.history.record import Line, StoredDrill, drills_of_site,
 from blackstart.reports.history.status import Status
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.shipped import resolve_shipped
-from blackstart.safety import journal
-from blackstart.safety.drill_cache import READ_ERRORS
 
 StatusReader = Callable[[Inventory, str, Path], Status]
 """Reads a site's status, given its inventory, that inventory's file and the directory of drills."""

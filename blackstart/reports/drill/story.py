@@ -13,12 +13,14 @@ from dataclasses import dataclass, field
 from html import escape
 from pathlib import Path
 
-from blackstart.forecast.report import format_score, measured_score
-from blackstart.invariants.addresses_return import NAME as ADDRESSES_RETURN
+from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
+from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
+from blackstart.drills.safety.journal import Entry
 from blackstart.model.host_comparison import COLUMNS, STEP
 from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.predict.forecast.report import format_score, measured_score
 from blackstart.reports.drill import memory_curve, service_times
 from blackstart.reports.drill.directory import (
     RECOVERY,
@@ -32,8 +34,6 @@ from blackstart.reports.drill.gist import key_points_of, recovery_s
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import Summary
-from blackstart.safety.journal import FILE_NAME as JOURNAL
-from blackstart.safety.journal import Entry
 
 EPIC = "blackstart"
 DIFFERENCES = "Differences after the drill"

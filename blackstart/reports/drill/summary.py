@@ -19,8 +19,8 @@ from pydantic import (
     model_serializer,
 )
 
-from blackstart.forecast.expectation import SCORED
-from blackstart.forecast.model import STEP, Forecast, Score
+from blackstart.drills.safety.guards.base import IN_MEMORY
+from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.model import host_comparison, monitor_results, service_outages, strength
 from blackstart.model.memory_samples import MemoryImpact
 from blackstart.model.monitor_results import Alerting, MonitorResults
@@ -30,6 +30,8 @@ from blackstart.model.service_outages import HostOutages, Measure
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.strength import Strength
 from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.predict.forecast.expectation import SCORED
+from blackstart.predict.forecast.model import STEP, Forecast, Score
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.memory_curve import memory_curve_of
 from blackstart.reports.drill.recovery_times import (
@@ -39,9 +41,7 @@ from blackstart.reports.drill.recovery_times import (
     guest_recovery_times,
     summarise_probes,
 )
-from blackstart.safety.guards.base import IN_MEMORY
-from blackstart.safety.open_faults import open_plans_in
-from blackstart.safety.private import write_private
+from blackstart.runtime.permissions import write_private
 
 FILE_NAME = "summary.json"
 T = TypeVar("T", Forecast, Score)

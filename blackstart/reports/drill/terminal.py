@@ -15,12 +15,11 @@ from textwrap import shorten
 
 from rich.console import Console
 
+from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
+from blackstart.drills.invariants.came_back import NAME as CAME_BACK
+from blackstart.drills.invariants.failover import NAME as FAILOVER
+from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.errors import BlackstartError
-from blackstart.forecast import report as forecast
-from blackstart.forecast.expectation import Expectation
-from blackstart.invariants.addresses_return import NAME as ADDRESSES_RETURN
-from blackstart.invariants.came_back import NAME as CAME_BACK
-from blackstart.invariants.failover import NAME as FAILOVER
 from blackstart.model.fault_table import SHIPPED, kind_of
 from blackstart.model.fixes import (
     labelled,
@@ -31,6 +30,8 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.text import count
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.predict.forecast import report as forecast
+from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
 from blackstart.reports.drill.gist import describe_gaps, recovery_s, warnings_of
@@ -38,7 +39,6 @@ from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.questions import row_lines
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.safety.terms import Note, NoteKind
 from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
 
 MOST_BLOCKERS = 5

@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from blackstart.drills.safety.journal import journals
 from blackstart.errors import JournalError
 from blackstart.model.site_kind import SiteKind
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.runtime.directories import TWIN_DRILLS
-from blackstart.safety.journal import journals
 
 
 def twin_drills_beside(drills: Path) -> Path:

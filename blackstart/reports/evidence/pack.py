@@ -21,6 +21,8 @@ from typing import Any
 
 from pydantic import Field, TypeAdapter, ValidationError
 
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.chain import numbered_drills
 from blackstart.errors import JournalError, Unproven, UsageError
 from blackstart.model.observed import Record
 from blackstart.model.saved_text import decode
@@ -31,8 +33,6 @@ from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.history.record import Missed, missed_runs
-from blackstart.safety import journal
-from blackstart.safety.chain import numbered_drills
 
 FORMAT = 3
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.

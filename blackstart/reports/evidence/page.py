@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.forecast import report as forecast
+from blackstart.drills.safety.afterwards import TOLD
 from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
 from blackstart.model.site_kind import TWIN_LIMITS
+from blackstart.predict.forecast import report as forecast
 from blackstart.reports.drill import question_table, service_times, track
 from blackstart.reports.drill.directory import Recorded, service_logs
 from blackstart.reports.drill.earlier import hold_note
@@ -21,7 +22,6 @@ from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.history.record import Missed
-from blackstart.safety.afterwards import TOLD
 from blackstart.ui.web import (
     Row,
     bar,

@@ -32,7 +32,7 @@ from blackstart.reports.findings.drill_losses import ran_without_item, with_lost
 from blackstart.reports.findings.drill_runs import runs_of_drills, runs_of_twin_drills
 from blackstart.reports.findings.migration import split_by_cause, with_drill_details
 from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
-from blackstart.safety.private import private_directory, private_file, write_private
+from blackstart.runtime.permissions import private_directory, private_file, write_private
 
 FORMAT = 6
 """Format 1 has no ``boots``, and its findings have no ``details``. In format 2, boots have no

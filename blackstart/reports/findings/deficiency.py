@@ -27,7 +27,7 @@ from blackstart.model.races import Race
 from blackstart.model.reasons import Reason
 from blackstart.model.strength import Strength
 from blackstart.model.verdict import Verdict, worst
-from blackstart.suites.judge import NAME as SUITE
+from blackstart.observe.suites.judge import NAME as SUITE
 
 VERIFY = "verify"
 """The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""

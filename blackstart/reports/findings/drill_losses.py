@@ -9,14 +9,14 @@ import json
 from collections.abc import Iterable
 from pathlib import Path
 
-from blackstart.hoststate.assessment import services_of
-from blackstart.hoststate.changes import Problem
-from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import HostState
-from blackstart.hoststate.tolerances import path_of
-from blackstart.invariants.came_back import NAME
+from blackstart.drills.invariants.came_back import NAME
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.assessment import services_of
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import Deficiency, Run
 

@@ -10,9 +10,12 @@ from datetime import UTC, datetime, timedelta
 from itertools import dropwhile, filterfalse, islice, takewhile
 from pathlib import Path
 
+from blackstart.drills.faults.base import AFFECTED, PLAN
+from blackstart.drills.invariants.came_back import NAME as CAME_BACK
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.guards.open_writes import COMBINED
+from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
-from blackstart.faults.base import AFFECTED, PLAN
-from blackstart.invariants.came_back import NAME as CAME_BACK
 from blackstart.model import strength
 from blackstart.model.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.finding import path_in_evidence
@@ -24,6 +27,7 @@ from blackstart.model.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.questions import repeats_comparison
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.earlier import fault_took_effect
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.twin_drills import read_twin_drills
@@ -35,10 +39,6 @@ from blackstart.reports.findings.deficiency import (
     Said,
     id_of,
 )
-from blackstart.safety import journal
-from blackstart.safety.guards.open_writes import COMBINED
-from blackstart.safety.open_faults import PLANNED
-from blackstart.suites.judge import NAME as SUITE
 
 REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
 """The command that runs each scenario which is not a drill."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.clusters.rules import MemberLossOutcome, join_names
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ClusterStatus
+from blackstart.observe.clusters.rules import MemberLossOutcome, join_names
 
 _LABELS = {
     MemberLossOutcome.SAFE: "Can lose",

@@ -16,8 +16,8 @@ from blackstart.model.site_kind import TWIN_LIMITS
 from blackstart.model.text import count
 from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
-from blackstart.power import picture
-from blackstart.power.page import add_forecasts, forecast_path
+from blackstart.predict.power import picture
+from blackstart.predict.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import explain_verdict
 from blackstart.reports.drill.summary import summary_of

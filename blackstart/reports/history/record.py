@@ -11,8 +11,8 @@ from statistics import median
 
 from pydantic import Field, ValidationError
 
-from blackstart.forecast.model import Calibration, Score
-from blackstart.forecast.scoring import summarise_accuracy
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.drill_cache import DrillCache
 from blackstart.model.fault_table import kind_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
@@ -21,14 +21,14 @@ from blackstart.model.service_outages import HostOutages, Measure
 from blackstart.model.site_kind import SiteKind
 from blackstart.model.strength import Strength
 from blackstart.model.verdict import Verdict
+from blackstart.predict.forecast.model import Calibration, Score
+from blackstart.predict.forecast.scoring import summarise_accuracy
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.earlier import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
-from blackstart.safety import journal
-from blackstart.safety.drill_cache import DrillCache
-from blackstart.safety.private import private_directory, private_file
+from blackstart.runtime.permissions import private_directory, private_file
 
 # --- Scheduled runs that never started, and so left no drill behind.
 #

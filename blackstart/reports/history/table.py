@@ -13,10 +13,10 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.forecast.model import COVERAGE, Calibration
-from blackstart.forecast.report import measured_score
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
+from blackstart.predict.forecast.model import COVERAGE, Calibration
+from blackstart.predict.forecast.report import measured_score
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import (

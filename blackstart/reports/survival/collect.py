@@ -9,6 +9,8 @@ from contextlib import suppress
 from datetime import date
 from pathlib import Path
 
+from blackstart.drills.safety import journal
+from blackstart.drills.safety.drill_cache import READ_ERRORS, DrillCache
 from blackstart.errors import JournalError
 from blackstart.model.fault_table import faults, kind_of
 from blackstart.model.inventory import Inventory
@@ -32,8 +34,6 @@ from blackstart.reports.survival.model import (
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
 from blackstart.reports.survival.reach import Reach
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.safety import journal
-from blackstart.safety.drill_cache import READ_ERRORS, DrillCache
 
 
 class _Selection(Record):

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from blackstart.hoststate.guests.compare import guests_of
-from blackstart.hoststate.model import HostState, Unit
-from blackstart.hoststate.subjects.owners import may_be_stopped
-from blackstart.hoststate.subjects.units import should_stay_active
+from blackstart.observe.hoststate.guests.compare import guests_of
+from blackstart.observe.hoststate.model import HostState, Unit
+from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+from blackstart.observe.hoststate.subjects.units import should_stay_active
 from blackstart.reports.findings.drill_losses import STATES_FILE
 
 CONTAINER, GUEST = "container ", "guest "

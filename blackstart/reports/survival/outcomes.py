@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 from functools import cached_property
 from pathlib import Path
 
-from blackstart.hoststate.comparison import display_name
-from blackstart.invariants import came_back
+from blackstart.drills.invariants import came_back
 from blackstart.model.reasons import Reason
 from blackstart.model.subjects import Subject
 from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.comparison import display_name
 from blackstart.reports.drill.earlier import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.survival.machines import CONTAINER, GUEST, Machine

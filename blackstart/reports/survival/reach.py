@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from blackstart.hoststate.agent.mounts import is_below
-from blackstart.hoststate.comparison import display_name
-from blackstart.hoststate.model import Mount
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.fault_parameters import PROTOCOLS, UNITS
 from blackstart.model.fault_table import kind_of
 from blackstart.model.strength import Strength
+from blackstart.observe.hoststate.agent.mounts import is_below
+from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.model import Mount
 from blackstart.reports.survival.machines import CONTAINER, GUEST, Machine
 from blackstart.reports.survival.model import MEMORY, OOM_KILL, ServiceId
 

@@ -13,11 +13,11 @@ from itertools import groupby
 
 import pytest
 
-from blackstart.collect.host import boot
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found, Unproven
 from blackstart.model.inventory import Inventory
-from blackstart.upgrades import collect as due
+from blackstart.observe.collect.host import boot
+from blackstart.predict.upgrades import collect as due
 from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import Said
 

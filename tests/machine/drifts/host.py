@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host import boot
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Section, SectionOutput, ShellFile, run
-from blackstart.upgrades import collect as due
+from blackstart.observe.collect.host import boot
+from blackstart.predict.upgrades import collect as due
 from tests import programs
 from tests.support.machines.machine import Machine, machine
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import Unreachable
-from blackstart.rack.standins.k3s import cluster as module
-from blackstart.rack.standins.k3s import members as views
-from blackstart.rack.standins.k3s.cluster import Configuration, NotStarted, await_address
-from blackstart.rack.standins.k3s.members import Members
+from blackstart.practice.rack.standins.k3s import cluster as module
+from blackstart.practice.rack.standins.k3s import members as views
+from blackstart.practice.rack.standins.k3s.cluster import Configuration, NotStarted, await_address
+from blackstart.practice.rack.standins.k3s.members import Members
 from tests.support.servers.tls_server import Authority
 from tests.support.vendors.k3s_cluster import (
     CONVERGES_S,

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.rack.standins.maas.endpoints import make_router
+from blackstart.practice.rack.standins.maas.endpoints import make_router
 from tests.support.vendors import maas_coverage
 from tests.support.vendors.maas_recorded import SCHEMA_FILE, Exchange, exchanges, needs_recordings
 from tests.support.vendors.maas_recorded_state import first_state

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.rack.standins.maas.client import Refusal
-from blackstart.rack.standins.maas.dhcpd import SNIPPET
-from blackstart.rack.standins.maas.monitor import ServiceMonitor
-from blackstart.rack.standins.maas.oauth import Gatekeeper
-from blackstart.rack.standins.maas.server import Api
-from blackstart.rack.standins.maas.store import Store
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.standins.maas.client import Refusal
+from blackstart.practice.rack.standins.maas.dhcpd import SNIPPET
+from blackstart.practice.rack.standins.maas.monitor import ServiceMonitor
+from blackstart.practice.rack.standins.maas.oauth import Gatekeeper
+from blackstart.practice.rack.standins.maas.server import Api
+from blackstart.practice.rack.standins.maas.store import Store
+from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD
+from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import racks_state
 from tests.support.vendors.maas_standin import STOPPED, StandIn, standing_in
 

@@ -12,17 +12,17 @@ import pytest
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.model.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
-from blackstart.rack.seed.files import TREES
-from blackstart.rack.standins.maas import omapi, units
-from blackstart.rack.standins.maas.client import Refusal
-from blackstart.rack.standins.maas.commands import maas as maas_command
-from blackstart.rack.standins.maas.commands import reservation
-from blackstart.rack.standins.maas.shipping import (
+from blackstart.practice.rack.seed.files import TREES
+from blackstart.practice.rack.standins.maas import omapi, units
+from blackstart.practice.rack.standins.maas.client import Refusal
+from blackstart.practice.rack.standins.maas.commands import maas as maas_command
+from blackstart.practice.rack.standins.maas.commands import reservation
+from blackstart.practice.rack.standins.maas.shipping import (
     enabled_units,
     files_to_install,
     initial_snap_files,
 )
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
+from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
 from tests.support.rack.standin_files import laid_out, python
 from tests.support.vendors.maas_rack import ADMINISTRATOR, ONLOOKER, SETTINGS, racks_state
 from tests.support.vendors.maas_recorded import CONTRACT

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.maas.imagesync import MIB, Job, Parameters, load_parameters
-from blackstart.rack.standins.maas.importer import Ballast, GuestMemory, run
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.standins.maas.imagesync import MIB, Job, Parameters, load_parameters
+from blackstart.practice.rack.standins.maas.importer import Ballast, GuestMemory, run
+from blackstart.practice.rack.topology import PVE
 from tests.support.vendors.maas_rack import racks_state
 from tests.support.vendors.maas_standin import QUICK, StandIn, image_sets, standing_in, write_images
 
@@ -25,9 +25,9 @@ SLOW = Parameters(resources=3, concurrency=3, mib_each=1, memory_share=0.0, sync
 RUN = """
 import sys
 from pathlib import Path
-from blackstart.rack.standins.maas.importer import Ballast, GuestMemory
-from blackstart.rack.standins.maas.imagesync import Job
-from blackstart.rack.standins.maas.importer import run
+from blackstart.practice.rack.standins.maas.importer import Ballast, GuestMemory
+from blackstart.practice.rack.standins.maas.imagesync import Job
+from blackstart.practice.rack.standins.maas.importer import run
 run(Job.parse(sys.stdin.readline()), GuestMemory(Path(sys.argv[1])), Ballast())
 """
 

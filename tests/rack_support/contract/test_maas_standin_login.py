@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.maas import API_ROOT
-from blackstart.rack.standins.maas.client import Client, Refusal
-from blackstart.rack.standins.maas.endpoints import make_router
-from blackstart.rack.standins.maas.routing import Endpoint
+from blackstart.practice.rack.standins.maas import API_ROOT
+from blackstart.practice.rack.standins.maas.client import Client, Refusal
+from blackstart.practice.rack.standins.maas.endpoints import make_router
+from blackstart.practice.rack.standins.maas.routing import Endpoint
 from tests.support.vendors.maas_rack import racks_state
 from tests.support.vendors.maas_standin import LOOPBACK, StandIn, standing_in
 

@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from blackstart.rack.standins.pve import allguests
-from blackstart.rack.standins.pve.allguests import start_all, stop_all
-from blackstart.rack.standins.pve.tasks import Finished
+from blackstart.practice.rack.standins.pve import allguests
+from blackstart.practice.rack.standins.pve.allguests import start_all, stop_all
+from blackstart.practice.rack.standins.pve.tasks import Finished
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode, members_file
 

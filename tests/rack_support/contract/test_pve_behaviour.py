@@ -10,8 +10,8 @@ import threading
 
 import pytest
 
-from blackstart.rack.standins.pve.accounts import hashed_token
-from blackstart.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.accounts import hashed_token
+from blackstart.practice.rack.standins.pve.errors import Died
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode

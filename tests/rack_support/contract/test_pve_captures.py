@@ -17,9 +17,9 @@ from typing import Any
 import pytest
 import requests
 
-from blackstart.rack.standins.pve import members
-from blackstart.rack.standins.pve.accounts import hashed_token
-from blackstart.rack.standins.pve.errors import BadParameters
+from blackstart.practice.rack.standins.pve import members
+from blackstart.practice.rack.standins.pve.accounts import hashed_token
+from blackstart.practice.rack.standins.pve.errors import BadParameters
 from tests.support.vendors.pve_captures import Capture, differences, exchanges, read_capture
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_contract import objections

@@ -13,9 +13,9 @@ import aiohttp
 import pytest
 from cryptography import x509
 
-from blackstart.rack.standins.pve import broadcast
-from blackstart.rack.standins.pve.errors import Died
-from blackstart.rack.standins.pve.server import Forwarder, make_app, unreachable
+from blackstart.practice.rack.standins.pve import broadcast
+from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.server import Forwarder, make_app, unreachable
 from tests.support.servers.app_server import Served, served
 from tests.support.vendors.pve_captures import read_capture
 from tests.support.vendors.pve_client import Api, client

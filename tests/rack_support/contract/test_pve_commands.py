@@ -8,11 +8,11 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.rack.standins.pve.commands import guestcommand, pct, pvecm, pvesm, qm
-from blackstart.rack.standins.pve.errors import Died
-from blackstart.rack.standins.pve.layout import Layout
-from blackstart.rack.standins.pve.mounts import Space
-from blackstart.rack.standins.pve.storage import Storage
+from blackstart.practice.rack.standins.pve.commands import guestcommand, pct, pvecm, pvesm, qm
+from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.layout import Layout
+from blackstart.practice.rack.standins.pve.mounts import Space
+from blackstart.practice.rack.standins.pve.storage import Storage
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode
 

@@ -9,10 +9,14 @@ from typing import Any
 import pytest
 from proxmoxer import ProxmoxAPI
 
-from blackstart.rack.standins.pve.configkeys import KEYS, GuestKind
-from blackstart.rack.standins.pve.endpoints import make_router
-from blackstart.rack.standins.pve.routing import Endpoint
-from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
+from blackstart.practice.rack.standins.pve.configkeys import KEYS, GuestKind
+from blackstart.practice.rack.standins.pve.endpoints import make_router
+from blackstart.practice.rack.standins.pve.routing import Endpoint
+from blackstart.practice.rack.standins.pve.shipping import (
+    BLIND_TOKEN,
+    FULL_TOKEN,
+    blind_token_value,
+)
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_contract import (
     AuthenticationContract,

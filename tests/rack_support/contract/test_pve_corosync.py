@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from blackstart.rack.standins.pve.replication.corosync import (
+from blackstart.practice.rack.standins.pve.replication.corosync import (
     NO_QUORUM,
     ClusterNode,
     QuorumState,
@@ -13,7 +13,7 @@ from blackstart.rack.standins.pve.replication.corosync import (
     parse_quorum,
     read_configuration,
 )
-from blackstart.rack.standins.pve.replication.service import watch_quorum
+from blackstart.practice.rack.standins.pve.replication.service import watch_quorum
 
 TABLE = """\
 Quorum information

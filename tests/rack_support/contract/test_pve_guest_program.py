@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.pve import runtime
-from blackstart.rack.standins.pve.errors import Died
-from blackstart.rack.standins.pve.runtime import ProgramRuntime, Vitals
+from blackstart.practice.rack.standins.pve import runtime
+from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.runtime import ProgramRuntime, Vitals
 
 PROGRAM = """\
 #!/bin/sh

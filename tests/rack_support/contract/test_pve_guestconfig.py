@@ -5,8 +5,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.rack.standins.pve.guestconfig import GuestConfig, format_config, parse_config
-from blackstart.rack.standins.pve.propertystring import Startup, parse_startup, size_bytes
+from blackstart.practice.rack.standins.pve.guestconfig import (
+    GuestConfig,
+    format_config,
+    parse_config,
+)
+from blackstart.practice.rack.standins.pve.propertystring import Startup, parse_startup, size_bytes
 
 FILE = b"""\
 #what it is for%3A

@@ -12,24 +12,24 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.pve.broadcast import Broadcast
-from blackstart.rack.standins.pve.layout import Layout
-from blackstart.rack.standins.pve.replication import daemon
-from blackstart.rack.standins.pve.replication.corosync import (
+from blackstart.practice.rack.standins.pve.broadcast import Broadcast
+from blackstart.practice.rack.standins.pve.layout import Layout
+from blackstart.practice.rack.standins.pve.replication import daemon
+from blackstart.practice.rack.standins.pve.replication.corosync import (
     ClusterNode,
     Configuration,
     QuorumState,
 )
-from blackstart.rack.standins.pve.replication.mount import BindMount
-from blackstart.rack.standins.pve.replication.peers import Credentials, Peers
-from blackstart.rack.standins.pve.replication.replica import Replica
-from blackstart.rack.standins.pve.replication.service import (
+from blackstart.practice.rack.standins.pve.replication.mount import BindMount
+from blackstart.practice.rack.standins.pve.replication.peers import Credentials, Peers
+from blackstart.practice.rack.standins.pve.replication.replica import Replica
+from blackstart.practice.rack.standins.pve.replication.service import (
     LOOK_S,
     Service,
     Setting,
     watch_quorum,
 )
-from blackstart.rack.standins.pve.replication.tree import Tree
+from blackstart.practice.rack.standins.pve.replication.tree import Tree
 from tests.support.vendors.pve_cluster_fs import (
     ARRIVES_S,
     CONVERGES_S,

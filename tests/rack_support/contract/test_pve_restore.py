@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.pve.commands import guestcommand, pct, qm
-from blackstart.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.commands import guestcommand, pct, qm
+from blackstart.practice.rack.standins.pve.errors import Died
 from tests.support.vendors.pve_backups import CT, VM, archived
 from tests.support.vendors.pve_site import SiteNode
 

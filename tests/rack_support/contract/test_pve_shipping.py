@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.standins.pve.accounts import Identity, authenticate_token
-from blackstart.rack.standins.pve.errors import Unauthorized
-from blackstart.rack.standins.pve.shipping import (
+from blackstart.practice.rack.standins.pve.accounts import Identity, authenticate_token
+from blackstart.practice.rack.standins.pve.errors import Unauthorized
+from blackstart.practice.rack.standins.pve.shipping import (
     BLIND_TOKEN,
     FULL_TOKEN,
     blind_token_value,

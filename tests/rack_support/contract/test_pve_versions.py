@@ -8,8 +8,8 @@ from pathlib import Path
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from blackstart.rack.standins.pve.replication.replica import Replica
-from blackstart.rack.standins.pve.replication.tree import Tree
+from blackstart.practice.rack.standins.pve.replication.replica import Replica
+from blackstart.practice.rack.standins.pve.replication.tree import Tree
 
 FILES = ("a.cfg", "priv/b.cfg")
 NODES = ("pve1", "pve2")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.seed import files
+from blackstart.practice.rack.seed import files
 from tests import programs
 from tests.support.vendors.k3s_cluster import TOKEN, Cluster, await_that, cluster
 

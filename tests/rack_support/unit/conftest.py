@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import pki
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack import pki
+from blackstart.practice.rack.topology import PVE
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from blackstart.rack import client, record, status
-from blackstart.rack.errors import RackError
-from blackstart.rack.record import Record
+from blackstart.practice.rack import client, record, status
+from blackstart.practice.rack.errors import RackError
+from blackstart.practice.rack.record import Record
 
 
 @pytest.fixture

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import enter, image, record, ssh
-from blackstart.rack.home import Home
-from blackstart.rack.image import Image
-from blackstart.rack.qemu_command import TRANSLATION_CACHE_MIB, Boot, command_line
-from blackstart.rack.record import Record
-from blackstart.rack.topology import PVE, TOPOLOGIES, Topology
+from blackstart.practice.rack import enter, image, record, ssh
+from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.qemu_command import TRANSLATION_CACHE_MIB, Boot, command_line
+from blackstart.practice.rack.record import Record
+from blackstart.practice.rack.topology import PVE, TOPOLOGIES, Topology
 
 EMULATOR_MIB = 64  # measured: what QEMU itself takes besides memory and translated code
 BUDGET_MIB = 6 * 1024

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from blackstart.rack.controller import Controller, command_app
-from blackstart.rack.errors import MachineError
+from blackstart.practice.rack.controller import Controller, command_app
+from blackstart.practice.rack.errors import MachineError
 from tests.support.rack.small_topology import SMALL
 
 

@@ -7,10 +7,10 @@ from click.testing import CliRunner
 
 from blackstart.loader.inventory import load
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.rack import cli, host
-from blackstart.rack.demo.drills import DEFECTS, DRILLS, INVENTORY
-from blackstart.rack.seed import corosync, dns
-from blackstart.rack.topology import DEMO, PVE
+from blackstart.practice.rack import cli, host
+from blackstart.practice.rack.demo.drills import DEFECTS, DRILLS, INVENTORY
+from blackstart.practice.rack.seed import corosync, dns
+from blackstart.practice.rack.topology import DEMO, PVE
 from tests.support.paths import ROOT
 
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from blackstart.rack import doors
-from blackstart.rack.topology import TOPOLOGIES, Topology
+from blackstart.practice.rack import doors
+from blackstart.practice.rack.topology import TOPOLOGIES, Topology
 from tests.support.rack.small_topology import SMALL
 
 

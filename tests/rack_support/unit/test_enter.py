@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import enter, record
-from blackstart.rack.errors import HostError
-from blackstart.rack.record import Process, Record
+from blackstart.practice.rack import enter, record
+from blackstart.practice.rack.errors import HostError
+from blackstart.practice.rack.record import Process, Record
 
 
 @pytest.fixture(autouse=True)

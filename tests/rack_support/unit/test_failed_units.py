@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import failed_units, readiness
-from blackstart.rack.errors import MachineError
+from blackstart.practice.rack import failed_units, readiness
+from blackstart.practice.rack.errors import MachineError
 from tests.rack_support.unit.programs import program
 from tests.support.rack.fake_rack import (
     home,  # noqa: F401 - fixtures

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from blackstart.rack.seed.files import TREES
+from blackstart.practice.rack.seed.files import TREES
 
 PROGRAM = TREES / "hypervisor/usr/lib/blackstart-rack/guest"
 HOST_KB = 2_150_000

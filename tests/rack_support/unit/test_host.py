@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import command, host
-from blackstart.rack.errors import HostError
+from blackstart.practice.rack import command, host
+from blackstart.practice.rack.errors import HostError
 from blackstart.runtime.location import caller_environment
 from tests.rack_support.unit.programs import program
 

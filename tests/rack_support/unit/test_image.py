@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import image
-from blackstart.rack.errors import RackError
+from blackstart.practice.rack import image
+from blackstart.practice.rack.errors import RackError
 from tests.rack_support.unit.programs import program
 
 # Without a mirror the last argument is the root directory.

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import kvm, speed
-from blackstart.rack.image import Image
-from blackstart.rack.topology import DEMO, PVE
+from blackstart.practice.rack import kvm, speed
+from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.topology import DEMO, PVE
 from tests.rack_support.unit.programs import program
 
 

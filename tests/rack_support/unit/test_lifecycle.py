@@ -10,13 +10,13 @@ import pytest
 from click.testing import CliRunner
 from rich.console import Console
 
-from blackstart.rack import disks, host, image, lifecycle, network, record, status
-from blackstart.rack.cli import rack
-from blackstart.rack.errors import HostError, RackError
-from blackstart.rack.home import CLONE
-from blackstart.rack.phases import Phases
-from blackstart.rack.record import Process, Record
-from blackstart.rack.topology import TOPOLOGIES
+from blackstart.practice.rack import disks, host, image, lifecycle, network, record, status
+from blackstart.practice.rack.cli import rack
+from blackstart.practice.rack.errors import HostError, RackError
+from blackstart.practice.rack.home import CLONE
+from blackstart.practice.rack.phases import Phases
+from blackstart.practice.rack.record import Process, Record
+from blackstart.practice.rack.topology import TOPOLOGIES
 from tests.support.rack.small_topology import SMALL
 
 Up = Callable[..., str]

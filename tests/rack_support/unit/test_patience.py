@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack.seed import base, files, guests
+from blackstart.practice.rack.seed import base, files, guests
 
 UNITS = sorted(
     path

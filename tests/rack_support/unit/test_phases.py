@@ -8,7 +8,7 @@ import time
 import pytest
 from rich.console import Console
 
-from blackstart.rack.phases import Phases
+from blackstart.practice.rack.phases import Phases
 from tests.support.copies.twin_host import wait_until
 
 
@@ -35,7 +35,7 @@ def test_progress_log_shows_the_duration_of_long_phases_only(
 def test_progress_log_repeats_the_latest_detail_during_a_silent_phase(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("blackstart.rack.phases.DETAIL_S", 0.01)
+    monkeypatch.setattr("blackstart.practice.rack.phases.DETAIL_S", 0.01)
     written = io.StringIO()
     with Phases(Console(file=written, width=200)).phase("boot", "Starting") as say:
         wait_until(lambda: "Starting (" in written.getvalue())

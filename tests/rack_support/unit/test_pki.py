@@ -9,7 +9,7 @@ import pytest
 from cryptography import x509
 from cryptography.x509.verification import PolicyBuilder, Store
 
-from blackstart.rack import pki
+from blackstart.practice.rack import pki
 from tests.support.rack.small_topology import SMALL
 
 

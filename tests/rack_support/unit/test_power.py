@@ -8,12 +8,12 @@ from typing import ClassVar
 
 import pytest
 
-from blackstart.rack import power
-from blackstart.rack.errors import MachineError
-from blackstart.rack.home import Home
-from blackstart.rack.image import Image
-from blackstart.rack.power import MachinePower
-from blackstart.rack.qemu_command import Boot
+from blackstart.practice.rack import power
+from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.power import MachinePower
+from blackstart.practice.rack.qemu_command import Boot
 from tests.support.rack.small_topology import SMALL
 
 

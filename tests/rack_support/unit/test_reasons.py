@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from blackstart.rack import enter, status
-from blackstart.rack.cli import rack
-from blackstart.rack.home import Home
-from blackstart.rack.readiness import diagnose_silent_hosts
-from blackstart.rack.record import Record
+from blackstart.practice.rack import enter, status
+from blackstart.practice.rack.cli import rack
+from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.readiness import diagnose_silent_hosts
+from blackstart.practice.rack.record import Record
 from tests.rack_support.unit.programs import program
 from tests.support.rack.small_topology import SMALL
 
@@ -72,7 +72,7 @@ def test_command_suggested_for_an_unreachable_guest_runs_journalctl_on_its_hyper
     ran: list[list[str]] = []
     entry = Record("small", "/clone", str(home.directory), "not ready")
     monkeypatch.setattr(status, "running_host", lambda _: (entry, SMALL.machine("one"), None))
-    monkeypatch.setattr("blackstart.rack.host.require_root", lambda: None)
+    monkeypatch.setattr("blackstart.practice.rack.host.require_root", lambda: None)
     monkeypatch.setattr(enter, "is_inside_rack", lambda: True)
     monkeypatch.setattr(os, "execvp", lambda _, words: ran.append(words))
     _, group, *typed_words = shlex.split(reason.look)

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import record
-from blackstart.rack.record import Process, Record
+from blackstart.practice.rack import record
+from blackstart.practice.rack.record import Process, Record
 
 
 @pytest.fixture

@@ -15,18 +15,18 @@ import dns.reversename
 import dns.zone
 import pytest
 
-from blackstart.rack import seed
-from blackstart.rack.lifecycle import SAVED_FOR_S
-from blackstart.rack.seed import base, corosync, datacenter, files, maas, volumes
-from blackstart.rack.seed import dns as zones
-from blackstart.rack.seed import maas as dhcp
-from blackstart.rack.standins import k3s
-from blackstart.rack.standins.k3s.cluster import Configuration
-from blackstart.rack.standins.k3s.server import Accounts
-from blackstart.rack.standins.maas.dhcpd import render_dhcpd_conf as configuration_of
-from blackstart.rack.standins.maas.first_state import first_state
-from blackstart.rack.standins.pve import shipping
-from blackstart.rack.topology import PVE, Guest
+from blackstart.practice.rack import seed
+from blackstart.practice.rack.lifecycle import SAVED_FOR_S
+from blackstart.practice.rack.seed import base, corosync, datacenter, files, maas, volumes
+from blackstart.practice.rack.seed import dns as zones
+from blackstart.practice.rack.seed import maas as dhcp
+from blackstart.practice.rack.standins import k3s
+from blackstart.practice.rack.standins.k3s.cluster import Configuration
+from blackstart.practice.rack.standins.k3s.server import Accounts
+from blackstart.practice.rack.standins.maas.dhcpd import render_dhcpd_conf as configuration_of
+from blackstart.practice.rack.standins.maas.first_state import first_state
+from blackstart.practice.rack.standins.pve import shipping
+from blackstart.practice.rack.topology import PVE, Guest
 from tests import programs
 from tests.support.common.privileges import may_mount
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import disks
+from blackstart.practice.rack import disks
 
 # The very flags of recipe/init.
 LAY = ["tar", "--extract", "--preserve-permissions", "--overwrite", "--keep-directory-symlink"]

@@ -8,9 +8,9 @@ import pytest
 
 from blackstart.model.host_boot import EmergencyShell, HostBootFacts
 from blackstart.model.host_network import Nic, OwnName
-from blackstart.rack import seed
-from blackstart.rack.seed.base import NIC
-from blackstart.rack.topology import PVE, Machine
+from blackstart.practice.rack import seed
+from blackstart.practice.rack.seed.base import NIC
+from blackstart.practice.rack.topology import PVE, Machine
 from tests import programs
 from tests.support.checks.host_boots import ask, but
 from tests.support.common.privileges import may_mount

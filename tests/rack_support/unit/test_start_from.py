@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 
-from blackstart.rack.seed.files import TREES
+from blackstart.practice.rack.seed.files import TREES
 from tests.rack_support.unit.programs import program
 
 PROGRAM = TREES / "libvirt/usr/lib/blackstart-rack/start-from"

@@ -11,12 +11,12 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.model.drift_mark import MARK
-from blackstart.rack import client, host, ssh, status
-from blackstart.rack.cli import rack
-from blackstart.rack.doors import readiness_ports
-from blackstart.rack.record import Record
-from blackstart.rack.status import Status, add_applied_drift
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack import client, host, ssh, status
+from blackstart.practice.rack.cli import rack
+from blackstart.practice.rack.doors import readiness_ports
+from blackstart.practice.rack.record import Record
+from blackstart.practice.rack.status import Status, add_applied_drift
+from blackstart.practice.rack.topology import PVE
 from tests.support.sites.rack_inventory import RACK
 
 ENTRY = Record("pve", "/clone", "/home", "ready")

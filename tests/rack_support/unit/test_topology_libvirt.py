@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.rack import pki, seed
-from blackstart.rack.seed import base
-from blackstart.rack.seed import dns as zones
-from blackstart.rack.topology import LIBVIRT, Guest
+from blackstart.practice.rack import pki, seed
+from blackstart.practice.rack.seed import base
+from blackstart.practice.rack.seed import dns as zones
+from blackstart.practice.rack.topology import LIBVIRT, Guest
 from tests import programs
 from tests.support.common.privileges import need_namespaces
 from tests.support.paths import ROOT

@@ -15,7 +15,6 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.graph.builder import BootInputs
 from blackstart.model.cluster import Health, View
 from blackstart.model.dhcp_facts import AddressRange
 from blackstart.model.facts import SiteFacts
@@ -23,6 +22,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.maas_facts import DnsRecord, MaasFacts
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.plugin import looking as pytest_facts
+from blackstart.predict.graph.builder import BootInputs
 from tests.support.checks import backup_cases as backups
 from tests.support.checks import cluster_cases as clusters
 from tests.support.checks import dns_cases as names

@@ -1,8 +1,8 @@
 """Cases for the checks of Kubernetes nodes."""
 
-from blackstart.hoststate.behaviour.model import Behaviour, OpenFile, Program, Service
-from blackstart.hoststate.kubernetes.model import Edit
-from blackstart.hoststate.model import DatabaseServer, HostState
+from blackstart.observe.hoststate.behaviour.model import Behaviour, OpenFile, Program, Service
+from blackstart.observe.hoststate.kubernetes.model import Edit
+from blackstart.observe.hoststate.model import DatabaseServer, HostState
 from tests.support.checks.check_runner import checks_in
 from tests.support.checks.host_boots import but, well
 from tests.support.states.host_states import state

@@ -47,16 +47,16 @@ from typing import Any
 import pytest
 import yaml
 
-from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
-from blackstart.collect.host.capture import WHOLE
-from blackstart.collect.host.subject import HIDDEN_FILE
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.proxmox.answers import parse_storage_definition
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import Found, Malformed, Unproven
-from blackstart.hoststate.model import Directory, HostState
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import BmcFacts, HostFiles, HypervisorAndBmcFacts
+from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
+from blackstart.observe.collect.host.capture import WHOLE
+from blackstart.observe.collect.host.subject import HIDDEN_FILE
+from blackstart.observe.hoststate.model import Directory, HostState
 from tests.support.checks import (
     look_dhcp,
     look_incus,

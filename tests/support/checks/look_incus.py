@@ -10,12 +10,12 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.collect.host.capture import WHOLE
 from blackstart.drivers.incus.host import parse_facts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.observe.collect.host.capture import WHOLE
 
 HEALTHY = {
     "instances": '{"name":"web","boot":{"volatile.last_state.power":"RUNNING"},"devices":{'

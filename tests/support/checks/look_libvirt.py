@@ -10,7 +10,6 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.collect.host.capture import WHOLE
 from blackstart.drivers.libvirt.domains import parse_domain_facts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.facts import SiteFacts
@@ -18,6 +17,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.libvirt_guests import LXC, QEMU
 from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.observe.collect.host.capture import WHOLE
 from tests.support.checks.proxmox_cases import mount, mounted
 from tests.support.vendors.fake_virsh import INFO, UUID
 

@@ -25,8 +25,8 @@ from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
-from blackstart.collect.host.boot import SECTIONS
 from blackstart.drivers.sections import SectionOutput, run
+from blackstart.observe.collect.host.boot import SECTIONS
 from tests.support.hosts.boot_script import move_access_checks
 from tests.support.hosts.local_runner import LocalRunner, tool
 

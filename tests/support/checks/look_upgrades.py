@@ -15,11 +15,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from blackstart.collect.host.capture import WHOLE
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerContainer, DockerFacts
-from blackstart.upgrades.collect import SECTIONS, parse_pending_upgrade
+from blackstart.observe.collect.host.capture import WHOLE
+from blackstart.predict.upgrades.collect import SECTIONS, parse_pending_upgrade
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.invariants.drill_evidence import seen, site
 

@@ -6,9 +6,9 @@ import json
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from blackstart.collect.host.boot import parse_boot_facts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.host_boot import CrypttabLine, HostBootFacts
+from blackstart.observe.collect.host.boot import parse_boot_facts
 from tests.support.checks.host_boots import answers, but, rewritten, saying
 
 Drift = Callable[[], HostBootFacts]

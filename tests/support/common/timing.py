@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable, Sequence
 
 from blackstart.model.samples import Series
-from blackstart.probes.base import Probe
-from blackstart.probes.runner import ProbeRunner
+from blackstart.observe.probes.base import Probe
+from blackstart.observe.probes.runner import ProbeRunner
 
 
 async def until(true: Callable[[], bool], bound_s: float) -> None:

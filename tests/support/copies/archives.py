@@ -1,7 +1,7 @@
 """Read a backup's configuration as a rehearsal does."""
 
+from blackstart.copies.rehearsal.model import ArchivedGuest
 from blackstart.drivers.proxmox import backups
-from blackstart.rehearsal.model import ArchivedGuest
 
 
 def archived_guest(text: str) -> ArchivedGuest:

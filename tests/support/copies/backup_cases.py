@@ -7,11 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.copies.rehearsal import copy_state
+from blackstart.copies.rehearsal.copy_facts import CopyComparison
 from blackstart.errors import Rejected
-from blackstart.hoststate.model import HostState
-from blackstart.rehearsal import copy_state
-from blackstart.rehearsal.copy_facts import CopyComparison
-from blackstart.simulation.world import World
+from blackstart.observe.hoststate.model import HostState
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.sites.simulated import site_of
 

@@ -6,8 +6,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from blackstart.rehearsal.steps import StartCopy
-from blackstart.rehearsal.undo import CLAIMS
+from blackstart.copies.rehearsal.steps import StartCopy
+from blackstart.copies.rehearsal.undo import CLAIMS
 
 MARK, BRIDGE = "blackstart-copy-x1-9000", "bsrx1"
 QM = """\

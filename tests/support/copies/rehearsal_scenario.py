@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import runpy
 
-from blackstart.rehearsal.model import RestoreBatch
+from blackstart.copies.rehearsal.model import RestoreBatch
 from tests.support.drills.fault_families import copies
 from tests.support.paths import ROOT
 

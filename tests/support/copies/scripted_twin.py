@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.copies.twin import boot, console, trial
+from blackstart.copies.twin.emulator import OLDEST, Emulator
+from blackstart.copies.twin.findings import findings
+from blackstart.copies.twin.resources import Resources
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.connection import SshTarget
-from blackstart.hoststate.read import StateReader
 from blackstart.model.inventory import Inventory
-from blackstart.twin import boot, console, trial
-from blackstart.twin.emulator import OLDEST, Emulator
-from blackstart.twin.findings import findings
-from blackstart.twin.resources import Resources
+from blackstart.observe.hoststate.read import StateReader
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import site
 from tests.support.copies.twin_states import snapshot

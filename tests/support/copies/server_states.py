@@ -1,6 +1,12 @@
 """States of a server and its site, for comparisons with a twin."""
 
-from blackstart.hoststate.model import Database, DatabaseServer, Exchange, Question, ServiceReply
+from blackstart.observe.hoststate.model import (
+    Database,
+    DatabaseServer,
+    Exchange,
+    Question,
+    ServiceReply,
+)
 
 
 def site(status, upstreams=(), name="photos.lan"):

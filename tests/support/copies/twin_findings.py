@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from blackstart.twin.findings import findings
-from blackstart.twin.loss import BOOTS, COMPLETE, PORTS, RESEMBLES, UNCHANGED, UNITS
+from blackstart.copies.twin.findings import findings
+from blackstart.copies.twin.loss import BOOTS, COMPLETE, PORTS, RESEMBLES, UNCHANGED, UNITS
 from tests.support.copies import twin_states
 
 COMMAND = "blackstart verify --twin"

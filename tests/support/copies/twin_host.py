@@ -9,12 +9,12 @@ from contextlib import closing, contextmanager
 from ipaddress import ip_interface
 from types import SimpleNamespace
 
-from blackstart.twin import hardware
-from blackstart.twin.blocks import BlockCache
-from blackstart.twin.host import Disk, Host, Login, Nic
-from blackstart.twin.machine import Plan
-from blackstart.twin.reader import Reader
-from blackstart.twin.segments import Segment, Wire
+from blackstart.copies.twin import hardware
+from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.host import Disk, Host, Login, Nic
+from blackstart.copies.twin.machine import Plan
+from blackstart.copies.twin.reader import Reader
+from blackstart.copies.twin.segments import Segment, Wire
 
 MAC = "52:54:00:12:34:56"
 ADDRESS, GATEWAY, CLIENT = "192.0.2.10", "192.0.2.1", "192.0.2.77"

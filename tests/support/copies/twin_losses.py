@@ -3,7 +3,7 @@
 import subprocess
 
 from blackstart.drivers.base import CommandResult
-from blackstart.hoststate.model import Mount
+from blackstart.observe.hoststate.model import Mount
 from tests.support.copies import twin_states as host
 from tests.support.copies.twin_states import snapshot
 

@@ -1,6 +1,9 @@
 """States of a small server, and of twins that differ from it."""
 
-from blackstart.hoststate.model import (
+from blackstart.copies.twin.comparison import Baseline
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.observe.hoststate.model import (
     HostState,
     Interface,
     Listener,
@@ -11,9 +14,6 @@ from blackstart.hoststate.model import (
     Unit,
     Units,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.twin.comparison import Baseline
 from tests.support.copies import twin_host
 
 RUNNING = Unit(active="active", sub="running", file="enabled", age_s=500)

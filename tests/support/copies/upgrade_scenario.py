@@ -14,21 +14,21 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.copies.rehearsal import upgrade as copy_upgrade
+from blackstart.copies.rehearsal import upgrade_inspection, upgrade_session, upgrade_transfer
+from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
+from blackstart.copies.rehearsal.invariants import restored_guests_survive_upgrade
+from blackstart.copies.rehearsal.model import RestoreBatch
+from blackstart.copies.rehearsal.report import Outcome, upgrade_outcomes
+from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.time import wait_for
-from blackstart.hoststate.model import HostState
 from blackstart.model.deadman import DeadMan
-from blackstart.rehearsal import upgrade as copy_upgrade
-from blackstart.rehearsal import upgrade_inspection, upgrade_session, upgrade_transfer
-from blackstart.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.rehearsal.invariants import restored_guests_survive_upgrade
-from blackstart.rehearsal.model import RestoreBatch
-from blackstart.rehearsal.report import Outcome, upgrade_outcomes
+from blackstart.observe.hoststate.model import HostState
+from blackstart.practice.simulation.world import World
+from blackstart.predict.upgrades.jobs import SHELL
+from blackstart.predict.upgrades.model import Package, Upgrade
 from blackstart.reports.drill.directory import read_directory
-from blackstart.simulation.world import World
-from blackstart.upgrades.jobs import SHELL
-from blackstart.upgrades.model import Package, Upgrade
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness

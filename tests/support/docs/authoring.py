@@ -17,9 +17,9 @@ from pydantic import BaseModel
 
 from blackstart import api
 from blackstart._compat.table import FIXTURES
-from blackstart.drill import Drill
-from blackstart.faults.base import FaultPlan
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.engine import Drill
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.facts import SiteFacts
 from blackstart.model.finding import Breaks, Severity
 from blackstart.model.host_boot import HostBootFacts
@@ -32,7 +32,7 @@ from tests.support.paths import ROOT
 PAGE = ROOT / "docs/write.md"
 API_PAGE = ROOT / "docs/api.md"
 HELPERS_PAGE = ROOT / "docs/helpers.md"
-STARTER = ROOT / "blackstart/starter"
+STARTER = ROOT / "blackstart/cli/starter"
 MADE = re.compile(
     r"(?P<begin><!-- made: (?P<name>[a-z ]+) -->)(?P<line>\n?).*?(?P<end><!-- /made -->)", re.DOTALL
 )

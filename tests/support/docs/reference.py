@@ -11,7 +11,7 @@ from blackstart.cli.main import blackstart
 from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.schema import json_schema
 from blackstart.model.quantities import PATTERN
-from blackstart.simulation.failure_modes import Lies
+from blackstart.practice.simulation.failure_modes import Lies
 
 HEAD = """\
 <!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/docs/test_docs.py -->

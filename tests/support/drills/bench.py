@@ -5,19 +5,19 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from blackstart.drill import Drill
-from blackstart.faults.reboot import Reboot
-from blackstart.invariants import (
+from blackstart.drills.engine import Drill
+from blackstart.drills.faults.reboot import Reboot
+from blackstart.drills.invariants import (
     addresses_stable,
     containers_run,
     guests_boot,
     names_resolve,
     services_answer,
 )
-from blackstart.safety.journal import Reading, read
-from blackstart.safety.open_faults import open_faults
-from blackstart.safety.terms import Terms
-from blackstart.simulation.world import World
+from blackstart.drills.safety.journal import Reading, read
+from blackstart.drills.safety.open_faults import open_faults
+from blackstart.drills.safety.terms import Terms
+from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of
 

@@ -6,28 +6,36 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache
 
-from blackstart.drivers.base import Site
-from blackstart.faults.base import Fault
-from blackstart.faults.clock import step_clock
-from blackstart.faults.cold_start import cold_start
-from blackstart.faults.cpu_load import load_cpu
-from blackstart.faults.disk import fill_disk
-from blackstart.faults.guest_reboot import reboot_guest
-from blackstart.faults.guest_stop import stop_guest
-from blackstart.faults.hard_reset import hard_reset
-from blackstart.faults.image_sync import sync_maas_images
-from blackstart.faults.lease_renewal import renew_lease
-from blackstart.faults.memory import fill_memory, fill_memory_until_oom
-from blackstart.faults.nas import block_ports_on_nas, stop_nas_file_server, unexport_nas_shares
-from blackstart.faults.nas_cut_off import cut_off_from_nas
-from blackstart.faults.own import custom_fault
-from blackstart.faults.packet_loss import lose_packets
-from blackstart.faults.pressed_sync import sync_maas_images_under_memory_pressure
-from blackstart.faults.reboot import power_cut, reboot
-from blackstart.faults.service import restart_service
-from blackstart.faults.service_kill import kill_service
-from blackstart.faults.service_stop import stop_service
-from blackstart.invariants import (
+from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.file_restore import restore_files
+from blackstart.copies.rehearsal.model import Copy, Point, RestoreBatch
+from blackstart.drills.faults.base import Fault
+from blackstart.drills.faults.clock import step_clock
+from blackstart.drills.faults.cold_start import cold_start
+from blackstart.drills.faults.cpu_load import load_cpu
+from blackstart.drills.faults.disk import fill_disk
+from blackstart.drills.faults.guest_reboot import reboot_guest
+from blackstart.drills.faults.guest_stop import stop_guest
+from blackstart.drills.faults.hard_reset import hard_reset
+from blackstart.drills.faults.image_sync import sync_maas_images
+from blackstart.drills.faults.lease_renewal import renew_lease
+from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
+from blackstart.drills.faults.nas import (
+    block_ports_on_nas,
+    stop_nas_file_server,
+    unexport_nas_shares,
+)
+from blackstart.drills.faults.nas_cut_off import cut_off_from_nas
+from blackstart.drills.faults.own import custom_fault
+from blackstart.drills.faults.packet_loss import lose_packets
+from blackstart.drills.faults.power_history import play_power_events
+from blackstart.drills.faults.pressed_sync import sync_maas_images_under_memory_pressure
+from blackstart.drills.faults.reboot import power_cut, reboot
+from blackstart.drills.faults.service import restart_service
+from blackstart.drills.faults.service_kill import kill_service
+from blackstart.drills.faults.service_stop import stop_service
+from blackstart.drills.faults.ups_shutdown import ups_shutdown
+from blackstart.drills.invariants import (
     addresses_stable,
     containers_run,
     dhcp_answers,
@@ -39,7 +47,8 @@ from blackstart.invariants import (
     no_oom_kills,
     services_answer,
 )
-from blackstart.invariants.base import Invariant
+from blackstart.drills.invariants.base import Invariant
+from blackstart.drivers.base import Site
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.power_history import (
@@ -47,11 +56,6 @@ from blackstart.model.power_history import (
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.power.faults import play_power_events
-from blackstart.power.ups_shutdown import ups_shutdown
-from blackstart.rehearsal.faults import Rehearsal
-from blackstart.rehearsal.file_restore import restore_files
-from blackstart.rehearsal.model import Copy, Point, RestoreBatch
 from tests.support.paths import ROOT
 
 CASES = ROOT / "tests/cases"

@@ -7,20 +7,20 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from blackstart.drills.faults.base import PLAN, Fault
+from blackstart.drills.faults.reboot import power_cut, reboot
+from blackstart.drills.safety.guard import GUARDS, GuardRecord, Request, run_guards
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import CommandResult, Site
-from blackstart.faults.base import PLAN, Fault
-from blackstart.faults.reboot import power_cut, reboot
 from blackstart.model.circumstances import HighAvailability, Managed
 from blackstart.model.drift_mark import MARK
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
-from blackstart.safety.guard import GUARDS, GuardRecord, Request, run_guards
-from blackstart.safety.journal import Journal
-from blackstart.safety.open_faults import PLANNED
-from blackstart.safety.terms import Terms
-from blackstart.simulation.drivers import SimulatedCluster, SimulatedRunner
-from blackstart.simulation.snapshot import SimulatedCircumstances, observed
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.drivers import SimulatedCluster, SimulatedRunner
+from blackstart.practice.simulation.snapshot import SimulatedCircumstances, observed
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 

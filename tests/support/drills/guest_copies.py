@@ -11,10 +11,13 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from blackstart.drivers.base import CommandResult
-from blackstart.rehearsal.copy_facts import declared_ports
-from blackstart.rehearsal.copy_inspection import interfaces_command, sha256_command, sockets_command
-from blackstart.rehearsal.steps import (
+from blackstart.copies.rehearsal.copy_facts import declared_ports
+from blackstart.copies.rehearsal.copy_inspection import (
+    interfaces_command,
+    sha256_command,
+    sockets_command,
+)
+from blackstart.copies.rehearsal.steps import (
     NOT_RESTORED,
     IsolateNetwork,
     RestoreCopy,
@@ -22,9 +25,10 @@ from blackstart.rehearsal.steps import (
     failure_log_command,
     isolation_status_command,
 )
-from blackstart.rehearsal.undo import DestroyCopy, RemoveNetwork
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.lines import (
+from blackstart.copies.rehearsal.undo import DestroyCopy, RemoveNetwork
+from blackstart.drivers.base import CommandResult
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.lines import (
     PATH,
     SAMPLES,
     VMID,
@@ -34,8 +38,8 @@ from blackstart.simulation.lines import (
     match_first_pattern,
     patterns_of,
 )
-from blackstart.simulation.shell import Shell
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.shell import Shell
+from blackstart.practice.simulation.world import World
 
 RESTORE_S, BOOTS_S, ENDS_S = 5.0, 10.0, 5.0
 FIRST, COPIED = 9000, ("box", "dns1")

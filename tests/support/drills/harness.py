@@ -8,17 +8,17 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from blackstart.drill import Drill, DrillFailed, DrillUnproven
-from blackstart.drill.forecasting import Forecaster
-from blackstart.drill.recover import Recovered, Recovering
+from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
+from blackstart.drills.engine.forecasting import Forecaster
+from blackstart.drills.engine.recover import Recovered, Recovering
+from blackstart.drills.faults.base import Fault
+from blackstart.drills.safety.journal import Reading, read
+from blackstart.drills.safety.open_faults import OpenFault, open_faults
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.faults.base import Fault
 from blackstart.model.fault_table import kind_of
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.earlier import past_drills
-from blackstart.safety.journal import Reading, read
-from blackstart.safety.open_faults import OpenFault, open_faults
-from blackstart.safety.terms import Terms
-from blackstart.simulation.world import World
 from tests.support.drills.fault_families import promises
 from tests.support.sites.simulated import site_of
 

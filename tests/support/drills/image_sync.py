@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.image_sync import MIB, sync_maas_images
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.faults.base import FaultPlan
-from blackstart.faults.image_sync import MIB, sync_maas_images
 from blackstart.model.circumstances import Vitals
 from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.hosts.memory_output import kernel
 from tests.support.hosts.scripted_runner import Rule, Scripted
 from tests.support.sites.inventories import small_site

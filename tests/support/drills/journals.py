@@ -3,8 +3,8 @@
 from contextlib import closing
 from types import SimpleNamespace
 
-from blackstart.safety.journal import Journal
-from blackstart.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.open_faults import PLANNED
 
 CLOCK = SimpleNamespace(wall=lambda: 100.12345, monotonic=lambda: 1.12345)
 

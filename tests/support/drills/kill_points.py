@@ -24,10 +24,10 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from blackstart.drills.safety import journal as journals
+from blackstart.drills.safety.journal import Entry, Journal
 from blackstart.drivers.base import Site
-from blackstart.safety import journal as journals
-from blackstart.safety.journal import Entry, Journal
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of
 

@@ -6,7 +6,7 @@ import runpy
 from collections.abc import Callable
 from functools import cache
 
-from blackstart.drill import Drill
+from blackstart.drills.engine import Drill
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from tests.support.drills.fault_families import CASES

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from blackstart.faults.base import PLAN
+from blackstart.drills.faults.base import PLAN
+from blackstart.drills.safety.journal import Journal
 from blackstart.model.deadman import DeadMan
-from blackstart.safety.journal import Journal
 from tests.support.drills.fault_families import fault_of
 from tests.support.drills.harness import Harness
 

@@ -14,7 +14,7 @@ from tests.support.sites.inventories import small_site
 CONFTEST = """
 import pytest
 from tests.support.sites.simulated import site_of
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 
 @pytest.fixture(scope="session")
 def site(inventory):
@@ -29,8 +29,8 @@ def no_pictures():  # they have tests of their own, and take seconds
 
 SCENARIO = """
 import pytest
-from blackstart.faults.reboot import power_cut, reboot
-from blackstart.invariants import guests_boot
+from blackstart.drills.faults.reboot import power_cut, reboot
+from blackstart.drills.invariants import guests_boot
 
 @pytest.mark.drill(fault="reboot", budget="5m")
 def test_reboot(drill, node):

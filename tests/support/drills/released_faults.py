@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from blackstart.safety.journal import Journal
-from blackstart.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.open_faults import PLANNED
 
 
 def leave_open(harness, plan):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from blackstart.probes.base import ProbeResult
+from blackstart.observe.probes.base import ProbeResult
 
 
 @dataclass

@@ -3,7 +3,7 @@
 from itertools import chain, repeat
 
 from blackstart.errors import DriverError
-from blackstart.hoststate.model import Unit, Units
+from blackstart.observe.hoststate.model import Unit, Units
 from tests.support.states.host_states import page, state
 
 

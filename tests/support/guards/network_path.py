@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
 from blackstart.model.circumstances import Here, LocalMount, Route
-from blackstart.simulation.snapshot import observed
+from blackstart.practice.simulation.snapshot import observed
 
 LAN = IPv4Network("10.0.0.0/24")
 ANYWHERE = IPv4Network("0.0.0.0/0")

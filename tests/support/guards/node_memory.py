@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from blackstart.model.circumstances import Capacity, Memory
-from blackstart.simulation.snapshot import GIB
+from blackstart.practice.simulation.snapshot import GIB
 
 
 def memory(free_gib: int, **guests: int) -> Memory:

@@ -8,19 +8,19 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from blackstart.drills.faults.cold_start import cold_start
+from blackstart.drills.faults.guest_reboot import reboot_guest
+from blackstart.drills.safety import halt
+from blackstart.drills.safety.guard import Request
+from blackstart.drills.safety.journal import Journal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.faults.cold_start import cold_start
-from blackstart.faults.guest_reboot import reboot_guest
 from blackstart.model.circumstances import NewestFile, StorageHealth
 from blackstart.model.cluster import Cluster, Health, View
-from blackstart.monitors.model import Alert, Server, Snapshot
-from blackstart.safety import halt
-from blackstart.safety.guard import Request
-from blackstart.safety.journal import Journal
-from blackstart.simulation.drivers import SimulatedDeadMen, SimulatedPower
-from blackstart.simulation.snapshot import DAY_S, observed
-from blackstart.simulation.world import Lies, World
+from blackstart.observe.monitors.model import Alert, Server, Snapshot
+from blackstart.practice.simulation.drivers import SimulatedDeadMen, SimulatedPower
+from blackstart.practice.simulation.snapshot import DAY_S, observed
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.guard_inputs import (
     at,
     cluster,

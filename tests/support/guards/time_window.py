@@ -6,8 +6,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from blackstart.safety.guard import Request
-from blackstart.simulation.world import World
+from blackstart.drills.safety.guard import Request
+from blackstart.practice.simulation.world import World
 from tests.support.drills.guard_inputs import request_for
 from tests.support.sites.inventories import small_site
 

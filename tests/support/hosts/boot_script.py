@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.model.host_boot import HostBootFacts
+from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.hosts.local_runner import LocalRunner
 
 _ACCESS_CHECK = re.compile(r"\bblocked ('[^']*'|\S+) (find|read) [^;\n]*")

@@ -9,8 +9,8 @@ import re
 import subprocess
 from dataclasses import replace
 
+from blackstart.drills.safety.deadman import undo_script
 from blackstart.drivers.base import CommandResult
-from blackstart.safety.deadman import undo_script
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.hosts.stock_host import Runner
 

@@ -6,11 +6,11 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from blackstart.hoststate.agent import asking, services
-from blackstart.hoststate.agent.containers import _describe
-from blackstart.hoststate.agent.processes import Process, Socket
-from blackstart.hoststate.subject import Output
-from blackstart.hoststate.subjects.answers import ANSWERS
+from blackstart.observe.hoststate.agent import asking, services
+from blackstart.observe.hoststate.agent.containers import _describe
+from blackstart.observe.hoststate.agent.processes import Process, Socket
+from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.subjects.answers import ANSWERS
 from tests.support.states.host_states import state
 
 HOST = "192.0.2.10"

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.forecast.past_boots import PastBoots
-from blackstart.forecast.read_boots import past_boots
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
+from blackstart.predict.forecast.past_boots import PastBoots
+from blackstart.predict.forecast.read_boots import past_boots
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 

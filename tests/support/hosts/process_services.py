@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from blackstart.hoststate.agent.disks import Disks
-from blackstart.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.processes import Process
 
 
 def services_of(excluded=(), **pids):

@@ -7,11 +7,11 @@ import lzma
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from blackstart.hoststate.behaviour.history import with_history
-from blackstart.hoststate.behaviour.parse import parse_behaviour
-from blackstart.hoststate.model import HostState
-from blackstart.hoststate.subject import Output
 from blackstart.model.observed import Observed
+from blackstart.observe.hoststate.behaviour.history import with_history
+from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subject import Output
 from blackstart.runtime.redaction import mask_log_line, without_secrets
 from tests.support.paths import ROOT
 

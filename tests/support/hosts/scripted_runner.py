@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 

@@ -9,8 +9,8 @@ from typing import Any
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.services.collect import parse_services
-from blackstart.services.model import HostServices
+from blackstart.observe.services.collect import parse_services
+from blackstart.observe.services.model import HostServices
 
 
 @dataclass

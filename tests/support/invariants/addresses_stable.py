@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from tests.support.invariants.drill_evidence import MACS, good, put, seen
 
 MAC = MACS["box"]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from blackstart.graph.outlook import predict_cold_start
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.boot_schedule import BootPrediction
 from blackstart.model.samples import Series
+from blackstart.predict.graph.outlook import predict_cold_start
 from tests.support.invariants.drill_evidence import BEGAN, good, series
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import inputs

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.facts import Container
 from tests.support.invariants.drill_evidence import WEB, good, lost, put, seen
 

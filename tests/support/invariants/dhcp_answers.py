@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.facts import Observed
 from blackstart.model.samples import Series
 from tests.support.invariants.drill_evidence import good, seen, series, site

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, Literal
 
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.facts import (
     CertificateFacts,
     ComposeFacts,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from blackstart.invariants.base import DrillEvidence
-from blackstart.invariants.never_down import never_all_down
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.invariants.never_down import never_all_down
 from blackstart.model.samples import Series
 from blackstart.model.verdict import Judgement
 from tests.support.invariants.drill_evidence import good, site

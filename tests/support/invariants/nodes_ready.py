@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from tests.support.invariants.drill_evidence import good, seen, site
 

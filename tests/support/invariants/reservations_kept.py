@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
 from blackstart.model.observed import unknown_record
 from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, seen, site

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from blackstart.invariants import virtual_addresses_held
-from blackstart.invariants.base import DrillEvidence
+from blackstart.drills.invariants import virtual_addresses_held
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, put, seen, site
 

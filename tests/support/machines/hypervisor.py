@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import pki
-from blackstart.rack.home import cache
-from blackstart.rack.image import Image, content_hash
-from blackstart.rack.seed import backups, base, datacenter, files
-from blackstart.rack.standins.pve import shipping
-from blackstart.rack.topology import PVE, Topology
+from blackstart.practice.rack import pki
+from blackstart.practice.rack.home import cache
+from blackstart.practice.rack.image import Image, content_hash
+from blackstart.practice.rack.seed import backups, base, datacenter, files
+from blackstart.practice.rack.standins.pve import shipping
+from blackstart.practice.rack.topology import PVE, Topology
 from tests.support.machines.machine import Machine, machine
 from tests.support.vendors.pve_site import members_file
 

@@ -9,18 +9,18 @@ from dataclasses import replace
 from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
+from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
+from blackstart.copies.rehearsal.faults import Rehearsal
+from blackstart.copies.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
+from blackstart.copies.rehearsal.model import Copy, Point, RestoreBatch
+from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.model.deadman import DeadMan
 from blackstart.model.facts import ComposeFacts
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced
-from blackstart.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.rehearsal.faults import Rehearsal
-from blackstart.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
-from blackstart.rehearsal.model import Copy, Point, RestoreBatch
-from blackstart.safety.deadman import DeadMen
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.copies.archives import archived_guest
 from tests.support.machines.machine import Machine
 from tests.support.paths import ROOT

@@ -19,9 +19,9 @@ from typing import Any
 from ruamel.yaml import YAML
 
 from blackstart.pace import paced
-from blackstart.rack.seed import base, files, guests
-from blackstart.rack.standins.pve import shipping
-from blackstart.rack.topology import PVE, Topology
+from blackstart.practice.rack.seed import base, files, guests
+from blackstart.practice.rack.standins.pve import shipping
+from blackstart.practice.rack.topology import PVE, Topology
 from tests.support.machines.hypervisor import START, image, seed
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT

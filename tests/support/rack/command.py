@@ -12,7 +12,7 @@ from typing import Any
 
 from tenacity import Retrying, retry_if_result, stop_after_delay, wait_fixed
 
-from blackstart.rack import record
+from blackstart.practice.rack import record
 
 COLD_S = 3600.0
 """Only for a command that hangs: ``rack up`` ends by itself a start that stands still."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from blackstart.rack.power import PowerState, RestorePolicy
+from blackstart.practice.rack.power import PowerState, RestorePolicy
 
 
 @dataclass

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from blackstart.rack.topology import PVE, Machine
+from blackstart.practice.rack.topology import PVE, Machine
 from tests.support.rack.command import on
 
 TEXT = Path(__file__).with_name("fingerprint.sh").read_text("utf-8")

@@ -6,10 +6,10 @@ from typing import Any
 
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.replay.known import Known
-from blackstart.replay.loading import Case
-from blackstart.replay.model import Drift
-from blackstart.replay.records import Drilled, Replayed, Verified
+from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.loading import Case
+from blackstart.practice.replay.model import Drift
+from blackstart.practice.replay.records import Drilled, Replayed, Verified
 from tests.support.paths import ROOT
 from tests.support.sites.rack_inventory import RACK
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.replay.loading import cases, load_all
+from blackstart.practice.replay.loading import cases, load_all
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import KNOWN
 

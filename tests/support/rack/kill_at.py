@@ -14,9 +14,9 @@ import re
 import signal
 from typing import Any
 
+from blackstart.drills.safety.journal import Entry, Journal
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.safety.journal import Entry, Journal
 
 VARIABLE = "BLACKSTART_KILL_AT"
 AFTER = "BLACKSTART_KILL_AFTER"

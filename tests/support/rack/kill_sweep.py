@@ -15,16 +15,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.faults.base import PLAN, FaultPlan, Reversibility
-from blackstart.faults.reboot import LOOK
+from blackstart.copies.rehearsal.undo import DestroyCopy
+from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.drills.faults.reboot import LOOK
+from blackstart.drills.safety.journal import journals, read
+from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.undo import Redeploy, StartGuest, StartUnit
-from blackstart.rack import record
-from blackstart.rehearsal.undo import DestroyCopy
-from blackstart.replay.records import digest
-from blackstart.safety.journal import journals, read
-from blackstart.safety.open_faults import PLANNED
+from blackstart.practice.rack import record
+from blackstart.practice.replay.records import digest
 from tests.support.paths import ROOT
 from tests.support.rack import kill_at
 from tests.support.rack.command import rack

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.rack import enter
-from blackstart.rack.network import HANDLE
+from blackstart.practice.rack import enter
+from blackstart.practice.rack.network import HANDLE
 
 CLONE_NEWNET = 0x40000000
 _LIBC = ctypes.CDLL(None, use_errno=True)

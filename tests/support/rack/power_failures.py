@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import requests
 
-from blackstart.rack import enter
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack import enter
+from blackstart.practice.rack.topology import PVE
 from tests.support.rack.network_namespace import rack_network
 
 ASK_S = 15.0

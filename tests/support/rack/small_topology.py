@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
 
-from blackstart.rack.topology import Guest, Machine, Topology
+from blackstart.practice.rack.topology import Guest, Machine, Topology
 
 LOOPBACK = IPv4Address("127.0.0.1")
 

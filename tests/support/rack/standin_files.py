@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from blackstart.rack.standins.pve.shipping import INSTALL_ROOT, Shipped
+from blackstart.practice.rack.standins.pve.shipping import INSTALL_ROOT, Shipped
 
 
 def laid_out(root: Path, files: Iterable[Shipped]) -> Path:

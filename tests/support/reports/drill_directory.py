@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.faults.base import Reversibility
+from blackstart.drills.faults.base import Reversibility
+from blackstart.drills.safety.journal import Journal
 from blackstart.model import strength
 from blackstart.model.differences import Difference
 from blackstart.model.samples import Sample, Series
@@ -19,7 +20,6 @@ from blackstart.model.service_outages import STEP, HostOutages, ServiceOutage
 from blackstart.model.strength import Strength
 from blackstart.model.subjects import Subject, subject
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.safety.journal import Journal
 
 BEGAN = 5000.0
 WALL = 1_767_225_600.0  # 2026-01-01 00:00:00 UTC

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from blackstart.forecast.expectation import Expectation
-from blackstart.forecast.model import (
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.model import (
     Basis,
     Chain,
     Forecast,

@@ -10,16 +10,16 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from blackstart.hoststate.model import HostState
-from blackstart.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.drills.safety.journal import Journal
 from blackstart.loader.inventory import parse
 from blackstart.model import host_comparison, service_outages, strength
 from blackstart.model.service_outages import HostOutages, ServiceOutage
 from blackstart.model.strength import Strength
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, worst
+from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.summary import write_summary
-from blackstart.safety.journal import Journal
 from tests.support.reports.drill_directory import WALL, ScriptedClock
 
 TEXT = """

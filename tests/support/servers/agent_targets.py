@@ -5,8 +5,8 @@ import threading
 
 import pytest
 
-from blackstart.hoststate.agent.listeners import questions_for, read_web_server
-from blackstart.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.listeners import questions_for, read_web_server
+from blackstart.observe.hoststate.agent.processes import Process
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
-from blackstart.rack.standins.pve.server import Forwarder, make_app
+from blackstart.practice.rack.standins.pve.server import Forwarder, make_app
 from tests.support.vendors.pve_site import BOOT_TIMEOUT_S, LOOPBACK, SiteNode
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.upgrades import downloads
+from blackstart.predict.upgrades import downloads
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server
 
 OCI = {

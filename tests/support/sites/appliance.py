@@ -1,9 +1,9 @@
 """A site whose resolver is an undeclared virtual machine without an agent."""
 
-from blackstart.collect.host.neighbours import parse_host_network
 from blackstart.model.census import Census, FoundGuest, HostCensus, with_census_additions
 from blackstart.model.inventory import Inventory
 from blackstart.model.site_network import GuestNics
+from blackstart.observe.collect.host.neighbours import parse_host_network
 
 ADDRESS, MAC = "192.0.2.53", "bc:24:11:00:00:53"
 NEIGHBOUR = f"neighbour {ADDRESS} dev vmbr0 lladdr {MAC} STALE"

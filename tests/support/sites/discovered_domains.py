@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.collect.host.survey import parse_survey
-from blackstart.discover.document import render_hosts_inventory
-from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import SshAccess
+from blackstart.observe.collect.host.survey import parse_survey
+from blackstart.observe.discover.document import render_hosts_inventory
+from blackstart.observe.discover.hosts import HostFound, Hosts
 from tests.support.sites.discovered_hosts import plain
 from tests.support.vendors.fake_virsh import ANSWERS, MAC, Host
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.doctor.contacts import Contacts
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.reach import Reach
+from blackstart.observe.doctor.contacts import Contacts
 
 MAC = {"vmid": 101, "kind": "qemu", "node": "pve1", "mac": "bc:24:11:00:00:01"}
 

@@ -10,6 +10,7 @@ from urllib.parse import quote, unquote
 import yaml
 
 from blackstart.connect import wiring
+from blackstart.drills.safety.guard import GUARDS
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.proxmox import pvesh
 from blackstart.drivers.proxmox.api import ProxmoxApi
@@ -21,7 +22,6 @@ from blackstart.model.act import parse_act
 from blackstart.model.census import Census, with_census_additions
 from blackstart.model.finding import FINDINGS, decide
 from blackstart.model.proxmox_guests import PROXMOX
-from blackstart.safety.guard import GUARDS
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 from tests.support.sites import site_loader

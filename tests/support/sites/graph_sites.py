@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from blackstart.graph.build import boot_graph
-from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import (
@@ -20,6 +18,8 @@ from blackstart.model.facts import (
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import StorageDefinition
+from blackstart.predict.graph.build import boot_graph
+from blackstart.predict.graph.builder import BootInputs, HostNames
 
 FIRST = ("maas", "dns2", "docker1", "k3s1", "k3s2", "k3s3", "vault")
 NOFAIL = "defaults,_netdev,nofail,x-systemd.device-timeout=10"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
-from blackstart.simulation.snapshot import observed
+from blackstart.practice.simulation.snapshot import observed
 
 LOGIN = {"token": "env:TOKEN", "ca": "file:/etc/ca.pem"}
 ON_NODES = {f"192.0.2.{last}:6443": f"192.0.2.{last}" for last in (11, 12, 13)}

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from blackstart.clusters.script import ABSENT, NAMES, cluster_sections
-from blackstart.collect.host.boot import SECTIONS
-from blackstart.rack.standins.pve.node import make_node
+from blackstart.observe.clusters.script import ABSENT, NAMES, cluster_sections
+from blackstart.observe.collect.host.boot import SECTIONS
+from blackstart.practice.rack.standins.pve.node import make_node
 from tests.support.paths import ROOT
 from tests.support.servers import sshd
 from tests.support.servers.app_server import served

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from blackstart.drivers.base import Site
-from blackstart.simulation.snapshot import SimulatedCircumstances, unavailable
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.snapshot import SimulatedCircumstances, unavailable
+from blackstart.practice.simulation.world import World
 from tests.support.sites.simulated import site_of
 
 

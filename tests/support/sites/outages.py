@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from blackstart.forecast.model import Measured, Occasion, PastDrill, Seen
-from blackstart.forecast.past_boots import Boot, PastBoots, Shutdown, Span
-from blackstart.forecast.predict import Sources
-from blackstart.graph.builder import BootInputs
+from blackstart.predict.forecast.model import Measured, Occasion, PastDrill, Seen
+from blackstart.predict.forecast.past_boots import Boot, PastBoots, Shutdown, Span
+from blackstart.predict.forecast.predict import Sources
+from blackstart.predict.graph.builder import BootInputs
 from tests.support.sites import graph_sites
 
 SITE = graph_sites.inputs(10, 2)

@@ -6,8 +6,8 @@ from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.power.forecast import PowerForecast, calculate_power_forecast
-from blackstart.power.setup import build_power_setup
+from blackstart.predict.power.forecast import PowerForecast, calculate_power_forecast
+from blackstart.predict.power.setup import build_power_setup
 
 
 def unreachable(cause: Cause) -> HostBootFacts:

@@ -7,23 +7,23 @@ from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from blackstart.drill import Drill
-from blackstart.drivers.base import PowerControl
-from blackstart.faults.cold_start import ColdStart
-from blackstart.invariants import (
+from blackstart.drills.engine import Drill
+from blackstart.drills.faults.cold_start import ColdStart
+from blackstart.drills.invariants import (
     addresses_stable,
     guests_boot,
     mounts_answer,
     names_resolve,
     services_answer,
 )
+from blackstart.drills.safety.journal import read
+from blackstart.drills.safety.open_faults import open_faults
+from blackstart.drills.safety.terms import Terms
+from blackstart.drivers.base import PowerControl
 from blackstart.model.inventory import Consent, Inventory
-from blackstart.safety.journal import read
-from blackstart.safety.open_faults import open_faults
-from blackstart.safety.terms import Terms
-from blackstart.simulation.drivers import SimulatedPower
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 

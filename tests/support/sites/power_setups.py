@@ -12,7 +12,7 @@ from blackstart.model.power_history import (
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.power.topology import Machine, Monitor, PowerSetup, Supply, Timer
+from blackstart.predict.power.topology import Machine, Monitor, PowerSetup, Supply, Timer
 
 UNSEEN = unknown_fact("test", "not read")
 PLAIN = {"host", "name", "forced", "waits_for_charge", "supply", "monitor", "unread", "mounts_from"}

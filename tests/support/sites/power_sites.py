@@ -7,13 +7,13 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from blackstart.collect.host.ups import read_power
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.power.forecast import PowerForecast, calculate_power_forecast
-from blackstart.power.setup import build_power_setup
-from blackstart.power.topology import PowerSetup
+from blackstart.observe.collect.host.ups import read_power
+from blackstart.predict.power.forecast import PowerForecast, calculate_power_forecast
+from blackstart.predict.power.setup import build_power_setup
+from blackstart.predict.power.topology import PowerSetup
 from tests.support.checks.host_boots import but
 
 NODES = {"nas1": "192.0.2.20", "pve1": "192.0.2.11", "pve2": "192.0.2.12"}

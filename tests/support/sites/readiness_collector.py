@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from blackstart.collect.readiness import ReadinessCollector
 from blackstart.drivers.base import BackOn, CommandResult
 from blackstart.errors import Unreachable
+from blackstart.observe.collect.readiness import ReadinessCollector
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.sites import proxmox_site as well
 

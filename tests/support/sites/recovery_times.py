@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.forecast.predict import forecast
+from blackstart.predict.forecast.predict import forecast
 
 
 def returns(known, occasion):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from blackstart.drivers.base import Site
-from blackstart.simulation.drivers import simulated_site
-from blackstart.simulation.snapshot import SimulatedCircumstances
-from blackstart.simulation.ups import SimulatedUps
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.drivers import simulated_site
+from blackstart.practice.simulation.snapshot import SimulatedCircumstances
+from blackstart.practice.simulation.ups import SimulatedUps
+from blackstart.practice.simulation.world import World
 from tests.support.drills.guest_copies import ShellWithCopies
 
 

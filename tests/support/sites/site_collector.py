@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from blackstart.collect.site import SiteCollector
 from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.time import SystemClock
 from blackstart.model.facts import CertificateFacts, GuestFacts, Observed, unknown_record
 from blackstart.model.inventory import Inventory
+from blackstart.observe.collect.site import SiteCollector
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.paths import ROOT
 
@@ -50,7 +50,7 @@ INVENTORY = Inventory.model_validate(
         "certificates": {"api": {"guest": "box", "port": 6443, "ca": "file:/ca.crt"}},
     }
 )
-HEALTHY = (ROOT / "tests/unit/collect/hosts/proxmox-healthy.txt").read_text()
+HEALTHY = (ROOT / "tests/unit/observe/collect/hosts/proxmox-healthy.txt").read_text()
 
 
 def healthy(script: str) -> CommandResult:

@@ -23,13 +23,6 @@ from typing import Any
 
 import yaml
 
-from blackstart.clusters.read import ViewReader
-from blackstart.clusters.script import ABSENT, cluster_sections
-from blackstart.collect.circumstances import HostCircumstances
-from blackstart.collect.host.boot import SECTIONS, HostBoots
-from blackstart.collect.host.mounts import read_mounted
-from blackstart.collect.readiness import ReadinessCollector
-from blackstart.collect.site import SiteCollector
 from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.maas.driver import Maas
@@ -44,6 +37,13 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.mounting import DISK, is_network_fstype
 from blackstart.model.observed import Observed
+from blackstart.observe.clusters.read import ViewReader
+from blackstart.observe.clusters.script import ABSENT, cluster_sections
+from blackstart.observe.collect.circumstances import HostCircumstances
+from blackstart.observe.collect.host.boot import SECTIONS, HostBoots
+from blackstart.observe.collect.host.mounts import read_mounted
+from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.collect.site import SiteCollector
 from tests.support.checks.look_files import shown, tell
 from tests.support.checks.look_tables import TABLES
 from tests.support.paths import ROOT

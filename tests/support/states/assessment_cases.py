@@ -2,8 +2,8 @@
 
 from datetime import date
 
-from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.inventory import Tolerance
+from blackstart.observe.hoststate.model import Listener, Ports
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 

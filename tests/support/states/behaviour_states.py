@@ -1,9 +1,9 @@
 """Builders of host states with behaviour. Every read is at the time ``NOW``."""
 
-from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.behaviour.parse import parse_behaviour
-from blackstart.hoststate.comparison import Rules
-from blackstart.hoststate.subject import Output
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
+from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.subject import Output
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
 

@@ -2,9 +2,9 @@
 
 from types import SimpleNamespace
 
-from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.cluster_states import survey_clusters, with_present_clusters
-from blackstart.hoststate.model import Interface, System, Unit, Units
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.cluster_states import survey_clusters, with_present_clusters
+from blackstart.observe.hoststate.model import Interface, System, Unit, Units
 from tests.support.states.cluster_views import FLOATING, INVENTORY
 from tests.support.states.host_states import state
 

@@ -6,11 +6,11 @@ from functools import cache
 
 import yaml
 
-from blackstart.clusters.kinds import all_kinds
-from blackstart.clusters.merge import merge
 from blackstart.drivers import sections
 from blackstart.model.cluster import Cluster, Health, Member, Resource, View
 from blackstart.model.inventory import Inventory
+from blackstart.observe.clusters.kinds import all_kinds
+from blackstart.observe.clusters.merge import merge
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.paths import ROOT
 
@@ -64,7 +64,9 @@ def keepalived(
 
 @cache
 def recorded(kind):
-    return yaml.safe_load((ROOT / "tests/unit/clusters/recorded" / f"{kind}.yaml").read_text())
+    return yaml.safe_load(
+        (ROOT / "tests/unit/observe/clusters/recorded" / f"{kind}.yaml").read_text()
+    )
 
 
 def view(kind, output):

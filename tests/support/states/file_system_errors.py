@@ -1,10 +1,10 @@
 """Read the state of a file system with kernel errors."""
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.hoststate.model import Directory
-from blackstart.hoststate.storage.health import SECTION
-from blackstart.hoststate.subject import Output
-from blackstart.hoststate.subjects.mounts import MOUNTS
+from blackstart.observe.hoststate.model import Directory
+from blackstart.observe.hoststate.storage.health import SECTION
+from blackstart.observe.hoststate.subject import Output
+from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
 

@@ -1,6 +1,7 @@
 """Builders of small host states."""
 
-from blackstart.hoststate.model import (
+from blackstart.model.observed import Observed
+from blackstart.observe.hoststate.model import (
     Certificate,
     Database,
     DatabaseServer,
@@ -15,8 +16,7 @@ from blackstart.hoststate.model import (
     Unit,
     Units,
 )
-from blackstart.hoststate.subjects.firewall_rules import parse_firewall
-from blackstart.model.observed import Observed
+from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
 
 LISTENER = Listener(program="nginx", unit="nginx.service", addresses=("0.0.0.0",))
 

@@ -1,7 +1,7 @@
 """Builders of hypervisor states. The counters are those of BusyBox guests under libvirt."""
 
-from blackstart.hoststate.compare import Rules, compare
-from blackstart.hoststate.guests.model import Activity, Guest, Hypervisor
+from blackstart.observe.hoststate.compare import Rules, compare
+from blackstart.observe.hoststate.guests.model import Activity, Guest, Hypervisor
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot
 

@@ -5,12 +5,12 @@ import time
 from dataclasses import dataclass, field
 from unittest.mock import patch
 
-from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.comparison import Rules
-from blackstart.hoststate.kubernetes.probe import api, main, node
-from blackstart.hoststate.kubernetes.reader import describe_node
-from blackstart.hoststate.model import Interface, ServiceReply, System, Units
-from blackstart.hoststate.read import _questions_to_repeat
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.kubernetes.probe import api, main, node
+from blackstart.observe.hoststate.kubernetes.reader import describe_node
+from blackstart.observe.hoststate.model import Interface, ServiceReply, System, Units
+from blackstart.observe.hoststate.read import _questions_to_repeat
 from tests.support.hosts.fake_processes import HOST, read_host
 from tests.support.states.host_states import state
 

@@ -1,6 +1,6 @@
 """States of a host around an outage of its services."""
 
-from blackstart.hoststate.model import Container, Unit, Units
+from blackstart.observe.hoststate.model import Container, Unit, Units
 from tests.support.states.host_states import page, state
 
 FAULT_AT, BOOTED_S, READ_S = 5000.0, 10, 2

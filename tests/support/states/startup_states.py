@@ -2,8 +2,8 @@
 
 import json
 
-from blackstart.hoststate.model import Interface, Listener, Mount, Ports, Unit, Units
-from blackstart.hoststate.startup.ordering import parse_ordering
+from blackstart.observe.hoststate.model import Interface, Listener, Mount, Ports, Unit, Units
+from blackstart.observe.hoststate.startup.ordering import parse_ordering
 from tests.support.states.behaviour_states import APP, connected, holding, host, service
 
 REDIS, VPN, DNS, DISK = "redis.service", "wg-quick@wg0.service", "unbound.service", "srv-data.mount"

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.hoststate.compare import Rules, compare
-from blackstart.hoststate.model import EngineContainer, System, Unit, Units
-from blackstart.hoststate.subject import Output
+from blackstart.observe.hoststate.compare import Rules, compare
+from blackstart.observe.hoststate.model import EngineContainer, System, Unit, Units
+from blackstart.observe.hoststate.subject import Output
 from tests.support.common.matchers import Ending
 from tests.support.states.host_states import state
 

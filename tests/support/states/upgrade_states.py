@@ -7,8 +7,8 @@ from ipaddress import ip_address
 from types import SimpleNamespace
 
 from blackstart.drivers.base import CommandResult
-from blackstart.hoststate.model import HostState
-from blackstart.hoststate.read import StateReader
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import StateReader
 
 PARTS = ("system", "packages", "modules", "units", "ports", "containers", "files")
 NOW = 1_800_000_000

@@ -13,13 +13,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.collect.rescue import collect_rescue_notes
+from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
-from blackstart.faults.running_guests import running_guests
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.world import World
+from blackstart.observe.collect.rescue import collect_rescue_notes
+from blackstart.practice.simulation.world import World
 from tests import programs
 from tests.support.machines.incusd import incus_host, sh
 from tests.support.machines.machine import Machine

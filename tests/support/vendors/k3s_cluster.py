@@ -19,7 +19,7 @@ import requests
 
 from blackstart.drivers.k3s import K3sServers
 from blackstart.errors import DriverError
-from blackstart.rack.standins import k3s
+from blackstart.practice.rack.standins import k3s
 from tests.support.servers.tls_server import Authority
 
 ADDRESSES = {"k3s1": "127.0.1.1", "k3s2": "127.0.1.2", "k3s3": "127.0.1.3"}

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from blackstart.drivers.maas.api import Key
-from blackstart.rack.seed import dns, maas
-from blackstart.rack.standins.maas.first_state import Settings, first_state
-from blackstart.rack.standins.maas.store import State
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.seed import dns, maas
+from blackstart.practice.rack.standins.maas.first_state import Settings, first_state
+from blackstart.practice.rack.standins.maas.store import State
+from blackstart.practice.rack.topology import PVE
 
 ADMINISTRATOR = Key("c1aaaaaaaaaaaaaaaa", "t1bbbbbbbbbbbbbbbb", "s1cccccccccccccccc")
 ONLOOKER = Key("c2aaaaaaaaaaaaaaaa", "t2bbbbbbbbbbbbbbbb", "s2cccccccccccccccc")

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from blackstart.rack.standins.maas.store import Record, State
+from blackstart.practice.rack.standins.maas.store import Record, State
 from tests.support.vendors.maas_recorded import Exchange, exchanges, recorded
 
 CONSUMER, TOKEN = "c1aaaaaaaaaaaaaaaa", "t1bbbbbbbbbbbbbbbb"

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
-from blackstart.rack.standins.maas.endpoints.nodes import SERVICES
+from blackstart.practice.rack.standins.maas.endpoints.nodes import SERVICES
 from tests.support.vendors.maas_coverage import asked
 from tests.support.vendors.maas_recorded import EXCHANGES_FILE, Exchange
 from tests.support.vendors.maas_recorded_state import catch_up, happen

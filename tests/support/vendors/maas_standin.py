@@ -13,22 +13,22 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.rack.standins.maas.client import Client, Refusal
-from blackstart.rack.standins.maas.dhcpd import DhcpServer, render_dhcpd_conf
-from blackstart.rack.standins.maas.images import ImageSync
-from blackstart.rack.standins.maas.imagesync import Parameters
-from blackstart.rack.standins.maas.layout import Layout
-from blackstart.rack.standins.maas.oauth import Gatekeeper
-from blackstart.rack.standins.maas.routing import Maas
-from blackstart.rack.standins.maas.server import Api, Server
-from blackstart.rack.standins.maas.store import State, Store
-from blackstart.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
+from blackstart.practice.rack.standins.maas.client import Client, Refusal
+from blackstart.practice.rack.standins.maas.dhcpd import DhcpServer, render_dhcpd_conf
+from blackstart.practice.rack.standins.maas.images import ImageSync
+from blackstart.practice.rack.standins.maas.imagesync import Parameters
+from blackstart.practice.rack.standins.maas.layout import Layout
+from blackstart.practice.rack.standins.maas.oauth import Gatekeeper
+from blackstart.practice.rack.standins.maas.routing import Maas
+from blackstart.practice.rack.standins.maas.server import Api, Server
+from blackstart.practice.rack.standins.maas.store import State, Store
+from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND, UnitState
 from tests.support.servers.tls_server import Authority
 
 LOOPBACK = "127.0.0.1"
 RUNNING = UnitState("active", "running", "Fri 2026-11-20 14:03:00 UTC")
 STOPPED = UnitState("inactive", "dead", "Fri 2026-11-20 14:03:00 UTC")
-IMPORTER = (sys.executable, "-m", "blackstart.rack.standins.maas", "import")
+IMPORTER = (sys.executable, "-m", "blackstart.practice.rack.standins.maas", "import")
 QUICK = Parameters(resources=24, mib_each=1, memory_share=0.0, sync_s=0.2, hold_s=0.0)
 END_S = 30.0
 

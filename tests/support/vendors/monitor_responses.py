@@ -10,11 +10,11 @@ from math import inf
 from types import SimpleNamespace
 from urllib.parse import unquote_plus
 
-from blackstart.monitors.alerting import Downtime, judge_alerting
-from blackstart.monitors.baseline import take_baseline
-from blackstart.monitors.compare import Outage
-from blackstart.monitors.reader import MonitorReader
-from blackstart.monitors.waiting import wait_for_monitors
+from blackstart.observe.monitors.alerting import Downtime, judge_alerting
+from blackstart.observe.monitors.baseline import take_baseline
+from blackstart.observe.monitors.compare import Outage
+from blackstart.observe.monitors.reader import MonitorReader
+from blackstart.observe.monitors.waiting import wait_for_monitors
 from tests.support.servers.monitor_servers import inventory_with
 
 CONFIGURATION = """route:
@@ -106,7 +106,7 @@ class Stack:
     def install(self, monkeypatch):
         clock = SimpleNamespace(time=lambda: self.now + self.zero)
         for module in ("reader", "prometheus", "alertmanager", "uptime_kuma"):
-            monkeypatch.setattr(f"blackstart.monitors.{module}.time", clock)
+            monkeypatch.setattr(f"blackstart.observe.monitors.{module}.time", clock)
         monkeypatch.setattr(MonitorReader, "_relay", lambda *_: self.relay)
         return self
 

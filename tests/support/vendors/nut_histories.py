@@ -11,12 +11,12 @@ from blackstart.model.power_history import (
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.power.play import play
-from blackstart.power.topology import PowerSetup
+from blackstart.predict.power.play import play
+from blackstart.predict.power.topology import PowerSetup
 from tests.support.paths import ROOT
 from tests.support.sites.power_setups import site, timer
 
-RECORDED = ROOT / "tests/unit/power/recorded"
+RECORDED = ROOT / "tests/unit/predict/power/recorded"
 SLACK_S = 1.0
 """Beyond polling: the programs count whole seconds, and take time to start."""
 Course = Sequence[tuple[float, str, str]]

@@ -11,7 +11,7 @@ from typing import Any
 
 import requests
 
-from blackstart.rack.standins.pve.shipping import FULL_TOKEN
+from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 
 ANSWER_TIMEOUT_S = 60
 TASK_TIMEOUT_S = 120

@@ -15,17 +15,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.rack.standins.pve.broadcast import Broadcast
-from blackstart.rack.standins.pve.layout import Layout
-from blackstart.rack.standins.pve.replication.corosync import (
+from blackstart.practice.rack.standins.pve.broadcast import Broadcast
+from blackstart.practice.rack.standins.pve.layout import Layout
+from blackstart.practice.rack.standins.pve.replication.corosync import (
     ClusterNode,
     Configuration,
     QuorumState,
 )
-from blackstart.rack.standins.pve.replication.daemon import prepare
-from blackstart.rack.standins.pve.replication.mount import BindMount
-from blackstart.rack.standins.pve.replication.peers import Credentials
-from blackstart.rack.standins.pve.replication.service import Service, Setting
+from blackstart.practice.rack.standins.pve.replication.daemon import prepare
+from blackstart.practice.rack.standins.pve.replication.mount import BindMount
+from blackstart.practice.rack.standins.pve.replication.peers import Credentials
+from blackstart.practice.rack.standins.pve.replication.service import Service, Setting
 
 NODES = ("pve1", "pve2")
 LOOPBACK = {"pve1": "127.0.0.1", "pve2": "127.0.0.2", "nas1": "127.0.0.9"}

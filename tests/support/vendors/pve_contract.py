@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from proxmoxer import ProxmoxAPI, ResourceException
 
-from blackstart.rack.standins.pve.endpoints import make_router
-from blackstart.rack.standins.pve.routing import Endpoint
+from blackstart.practice.rack.standins.pve.endpoints import make_router
+from blackstart.practice.rack.standins.pve.routing import Endpoint
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_schema import Schema, violations
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.rack.standins.pve.accounts import hashed_token
+from blackstart.practice.rack.standins.pve.accounts import hashed_token
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_site import SiteNode
 

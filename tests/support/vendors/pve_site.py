@@ -12,18 +12,18 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
-from blackstart.rack import pki
-from blackstart.rack.standins.pve.configchange import change_config
-from blackstart.rack.standins.pve.configkeys import GuestKind
-from blackstart.rack.standins.pve.daemon import publish_node_statistics
-from blackstart.rack.standins.pve.errors import Died
-from blackstart.rack.standins.pve.guests import DIRECTORY
-from blackstart.rack.standins.pve.hoststats import CpuUsage
-from blackstart.rack.standins.pve.layout import Layout
-from blackstart.rack.standins.pve.node import Node, make_node
-from blackstart.rack.standins.pve.runtime import Ended, Vitals
-from blackstart.rack.standins.pve.shipping import cluster_files
-from blackstart.rack.topology import PVE, Topology
+from blackstart.practice.rack import pki
+from blackstart.practice.rack.standins.pve.configchange import change_config
+from blackstart.practice.rack.standins.pve.configkeys import GuestKind
+from blackstart.practice.rack.standins.pve.daemon import publish_node_statistics
+from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.guests import DIRECTORY
+from blackstart.practice.rack.standins.pve.hoststats import CpuUsage
+from blackstart.practice.rack.standins.pve.layout import Layout
+from blackstart.practice.rack.standins.pve.node import Node, make_node
+from blackstart.practice.rack.standins.pve.runtime import Ended, Vitals
+from blackstart.practice.rack.standins.pve.shipping import cluster_files
+from blackstart.practice.rack.topology import PVE, Topology
 from tests.support.vendors.pve_cluster_fs import LOOPBACK
 
 TOPOLOGY: Topology = replace(

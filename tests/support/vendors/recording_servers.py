@@ -11,8 +11,12 @@ from pathlib import Path
 
 from aiohttp import web
 
-from blackstart.rack.standins.pve.server import Forwarder, make_app
-from blackstart.rack.standins.pve.shipping import BLIND_TOKEN, FULL_TOKEN, blind_token_value
+from blackstart.practice.rack.standins.pve.server import Forwarder, make_app
+from blackstart.practice.rack.standins.pve.shipping import (
+    BLIND_TOKEN,
+    FULL_TOKEN,
+    blind_token_value,
+)
 from tests import preloaded
 from tests.support.paths import ROOT
 from tests.support.servers.app_server import Served

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from blackstart.drivers.redfish import Controller, RedfishPower
-from blackstart.rack.redfish import USER
+from blackstart.practice.rack.redfish import USER
 
 PASSWORD = "correct-horse"
 

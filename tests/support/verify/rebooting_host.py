@@ -3,13 +3,13 @@
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
-from blackstart.hoststate.model import Listener, Ports
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_fact
-from blackstart.verification import reboots
-from blackstart.verification.memory import HostMemory, Snapshot
-from blackstart.verification.previous_boot import Boot, PreviousBoot
-from blackstart.verification.reboots import HostObserver
+from blackstart.observe.hoststate.model import Listener, Ports
+from blackstart.verify.verification import reboots
+from blackstart.verify.verification.memory import HostMemory, Snapshot
+from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
+from blackstart.verify.verification.reboots import HostObserver
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE
@@ -54,7 +54,7 @@ class Host:
             "PAUSE_S": 0,
         }.items():
             monkeypatch.setattr(reboots, name, value)
-        monkeypatch.setattr("blackstart.hoststate.diagnosis.read_logs", lambda *_: {})
+        monkeypatch.setattr("blackstart.observe.hoststate.diagnosis.read_logs", lambda *_: {})
 
     def sleep(self, seconds):
         self.slept_s += seconds

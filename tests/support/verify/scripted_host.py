@@ -18,9 +18,6 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unreachable
-from blackstart.forecast.expectation import Expectation
-from blackstart.hoststate.model import HostState, System, Unit, Units
-from blackstart.hoststate.read import StateReader
 from blackstart.loader.inventory import load
 from blackstart.model.cause import Cause
 from blackstart.model.census import Census
@@ -28,18 +25,21 @@ from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.observed import Observed
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.model.verify_result import VerifyResult
-from blackstart.monitoring import publish
-from blackstart.monitoring.watch.run import RunOptions, run_watch
-from blackstart.probes.plan import probes_for
-from blackstart.probes.runner import ProbeRunner
+from blackstart.observe.hoststate.model import HostState, System, Unit, Units
+from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.probes.plan import probes_for
+from blackstart.observe.probes.runner import ProbeRunner
+from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.runtime.directories import DRILLS
-from blackstart.verification.checks import CheckResults
-from blackstart.verification.named import Named
-from blackstart.verification.observation import Observations
-from blackstart.verification.observe import observe_site
-from blackstart.verification.previous_boot import Boot, PreviousBoot
-from blackstart.verification.request import Twins
+from blackstart.verify.automation import publish
+from blackstart.verify.automation.watch.run import RunOptions, run_watch
+from blackstart.verify.verification.checks import CheckResults
+from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.observation import Observations
+from blackstart.verify.verification.observe import observe_site
+from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
+from blackstart.verify.verification.request import Twins
 from tests.support.reports.drill_directory import Story, make
 
 NGINX, PHOTOS = UNITS = ("nginx.service", "photos.service")

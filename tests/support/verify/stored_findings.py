@@ -9,7 +9,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.model.verify_result import ObservedBoot
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import Deficiency, Details
-from blackstart.verification.evidence import Evidence, apply_evidence
+from blackstart.verify.verification.evidence import Evidence, apply_evidence
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE, finding

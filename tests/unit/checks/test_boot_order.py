@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.graph.build import boot_graph
-from blackstart.graph.builder import BootInputs
 from blackstart.model.proxmox_facts import StorageDefinition
+from blackstart.predict.graph.build import boot_graph
+from blackstart.predict.graph.builder import BootInputs
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST as SIMULATED
 from tests.support.drills.plugin_runner import inventory_text

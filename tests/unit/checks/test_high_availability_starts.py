@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from blackstart.drill.steady_state import find_guests_left_stopped
-from blackstart.drill.undeclared import BOUND_S, wait_for_undeclared
+from blackstart.drills.engine.steady_state import find_guests_left_stopped
+from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import Site
 from blackstart.model.circumstances import HighAvailability, Managed
 from blackstart.model.facts import SiteFacts
 from blackstart.model.observed import Observed
-from blackstart.simulation.drivers import SimulatedCluster
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.drivers import SimulatedCluster
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import shared_site
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.simulated import site_of

@@ -9,18 +9,11 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.host.capture import build_pseudonyms, format_capture
-from blackstart.collect.readiness import ReadinessCollector
-from blackstart.discover.document import render_hosts_inventory
-from blackstart.discover.hosts import Hosts
-from blackstart.doctor import rounds
+from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests, survey_instances
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import InventoryError, Rejected
-from blackstart.faults.running_guests import running_guests
-from blackstart.graph.build import boot_graph
-from blackstart.graph.builder import boot_inputs
 from blackstart.loader.inventory import parse
 from blackstart.model.boot_graph import BootGraph, LinkKind
 from blackstart.model.facts import GuestFacts, SiteFacts
@@ -28,6 +21,13 @@ from blackstart.model.guest_ids import guest_id_and_tool
 from blackstart.model.incus_guests import CLUSTERED
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State
+from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
+from blackstart.observe.collect.readiness import ReadinessCollector
+from blackstart.observe.discover.document import render_hosts_inventory
+from blackstart.observe.discover.hosts import Hosts
+from blackstart.observe.doctor import rounds
+from blackstart.predict.graph.build import boot_graph
+from blackstart.predict.graph.builder import boot_inputs
 from tests.support.checks.host_boots import answers
 from tests.support.checks.look_files import Look
 from tests.support.sites.discovered_domains import found

@@ -9,22 +9,22 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.here import describe_local_machine
-from blackstart.collect.host.state import _parse_addresses as host_addresses
-from blackstart.collect.name_round import query_declared_names
+from blackstart.drills.invariants import addresses_stable
 from blackstart.drivers.proxmox.answers import parse_agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
-from blackstart.invariants import addresses_stable
 from blackstart.loader.inventory import parse
 from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
 from blackstart.model.guest_address import Known, address_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
-from blackstart.probes.dns import DnsProbe
-from blackstart.probes.icmp import EchoSocket, IcmpProbe
-from blackstart.probes.plan import probes_for
-from blackstart.probes.tcp import TcpProbe
+from blackstart.observe.collect.here import describe_local_machine
+from blackstart.observe.collect.host.state import _parse_addresses as host_addresses
+from blackstart.observe.collect.name_round import query_declared_names
+from blackstart.observe.probes.dns import DnsProbe
+from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.plan import probes_for
+from blackstart.observe.probes.tcp import TcpProbe
 from tests.support.checks.check_runner import checks_in
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.invariants.drill_evidence import document, good, put, seen

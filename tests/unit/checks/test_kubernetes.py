@@ -3,8 +3,11 @@
 import pytest
 
 from blackstart.errors import Found
-from blackstart.hoststate.kubernetes.views import describe_single_replicas, describe_unread_pods
-from blackstart.hoststate.model import HostState
+from blackstart.observe.hoststate.kubernetes.views import (
+    describe_single_replicas,
+    describe_unread_pods,
+)
+from blackstart.observe.hoststate.model import HostState
 from tests.support.checks import k3s_cases
 from tests.support.checks.check_runner import call
 from tests.support.checks.kubernetes_cases import CHECKS, RED, SETTING, given, node_state

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.host.names import read_hosts
 from blackstart.model.facts import SiteFacts, unknown_record
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.observe.collect.host.names import read_hosts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.cluster_cases import device_at
 from tests.support.checks.host_boots import well

@@ -7,13 +7,17 @@ from pathlib import Path
 import pytest
 from paramiko import RSAKey
 
-from blackstart.collect.host.ifupdown import MAIN, read_interfaces, sdn_file_state
-from blackstart.collect.upkeep import ABSENT, parse_running_maintenance, parse_storage_health
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.ssh.known_hosts import read as read_known_hosts
 from blackstart.model.address_findings import evaluate_address_book
 from blackstart.model.address_rows import address_book
+from blackstart.observe.collect.host.ifupdown import MAIN, read_interfaces, sdn_file_state
+from blackstart.observe.collect.upkeep import (
+    ABSENT,
+    parse_running_maintenance,
+    parse_storage_health,
+)
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.guest_addresses import (
     BOX,

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.graph.builder import BootInputs
-from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.proxmox_facts import StorageDefinition
 from blackstart.model.redundancy import declared_guest_clusters
+from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.outlook import analyse_boot_graph
 from tests.support.checks.check_runner import checks_in
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import inputs, lost, seen, with_fstab, with_guest

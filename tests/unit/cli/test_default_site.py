@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import COMMANDS, GROUPS, blackstart
 from blackstart.cli.site import adopt_as_default
 from blackstart.errors import Refusal, UsageError
-from blackstart.rack.location import RackLocation
+from blackstart.practice.rack.location import RackLocation
 from blackstart.runtime.directories import SITE_SETTING, SITE_VARIABLE, default_site
 from blackstart.runtime.invocation import (
     CHILD_PLUGIN,

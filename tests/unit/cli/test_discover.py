@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.discover.document import MaasFound, render_proxmox_inventory
-from blackstart.discover.entrance import Entrance
-from blackstart.discover.members import Access
 from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
+from blackstart.observe.discover.document import MaasFound, render_proxmox_inventory
+from blackstart.observe.discover.entrance import Entrance
+from blackstart.observe.discover.members import Access
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 from tests.support.vendors.pve_recorded_cluster import (

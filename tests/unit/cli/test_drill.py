@@ -16,10 +16,10 @@ from blackstart.cli import drill
 from blackstart.cli.drill import BOTH, MAIN_JOB, Extent, select_scenarios, wants_pytest_output
 from blackstart.cli.main import blackstart
 from blackstart.pace import VARIABLE
-from blackstart.rack import enter, host, lifecycle
-from blackstart.rack import location as rack_location
-from blackstart.rack.errors import RackError
-from blackstart.rack.location import RackLocation
+from blackstart.practice.rack import enter, host, lifecycle
+from blackstart.practice.rack import location as rack_location
+from blackstart.practice.rack.errors import RackError
+from blackstart.practice.rack.location import RackLocation
 from blackstart.runtime.location import HERE, Location
 from blackstart.runtime.signals import ENDS
 from tests.support.paths import ROOT

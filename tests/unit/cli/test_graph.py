@@ -14,12 +14,12 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, Unreachable
-from blackstart.forecast.boot_inputs import boot_inputs_of
-from blackstart.graph.builder import BootInputs
 from blackstart.model.host_boot import HostBootFacts, HostsLine
 from blackstart.model.observed import Observed, unknown_record
 from blackstart.model.proxmox_facts import unknown_proxmox_facts
 from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.predict.forecast.boot_inputs import boot_inputs_of
+from blackstart.predict.graph.builder import BootInputs
 from blackstart.runtime.shipped import resolve_test_argument
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import by_name, inputs, lost, seen, with_fstab, with_guest

@@ -12,9 +12,9 @@ from blackstart.cli.incidents import Replays
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.model.verdict import Verdict
-from blackstart.rack import host, record
-from blackstart.rack.record import Record
-from blackstart.replay.records import replay_digest
+from blackstart.practice.rack import host, record
+from blackstart.practice.rack.record import Record
+from blackstart.practice.replay.records import replay_digest
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 from tests.support.rack import incident_drifts

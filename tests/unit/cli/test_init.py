@@ -13,7 +13,7 @@ from ruamel.yaml import YAML
 
 from blackstart.cli import init as cli_init
 from blackstart.cli.init import init
-from blackstart.rack import enter
+from blackstart.practice.rack import enter
 from tests import preloaded
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST, inventory_text

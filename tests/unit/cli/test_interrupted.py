@@ -16,13 +16,13 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.drill import Drill
-from blackstart.drill.run import Run
+from blackstart.drills.engine import Drill
+from blackstart.drills.engine.run import Run
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.planned_undo import PlannedUndo
+from blackstart.drills.safety.journal import Journal
 from blackstart.drivers.base import Site
-from blackstart.faults.base import FaultPlan
-from blackstart.faults.planned_undo import PlannedUndo
-from blackstart.safety.journal import Journal
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
@@ -162,7 +162,7 @@ def interrupted_at(number: int) -> Iterator[None]:
 
     with (
         patch.object(Journal, "write", after(Journal.write)),
-        patch("blackstart.safety.journal.os.write", after(os.write)),
+        patch("blackstart.drills.safety.journal.os.write", after(os.write)),
         patch.object(Watcher, "phase_begin", after(Watcher.phase_begin)),
         patch.object(Watcher, "note", after(Watcher.note)),
     ):

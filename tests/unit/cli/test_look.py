@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.drivers.sections import SectionOutput
+from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
 from tests.support.checks.host_boots import answers, ask, checks
 from tests.support.checks.look_files import Look, _host
 

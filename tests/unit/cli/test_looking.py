@@ -17,15 +17,15 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect import looking
-from blackstart.collect.looking import FACTS, HOSTS, READINESS, take_snapshots
 from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.simulation.world import Lies, World
+from blackstart.observe.collect import looking
+from blackstart.observe.collect.looking import FACTS, HOSTS, READINESS, take_snapshots
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.support.sites.inventories import small_site

@@ -24,7 +24,7 @@ SIMULATED = """
 from contextlib import contextmanager
 from blackstart.connect import wiring
 from tests.support.sites.simulated import site_of
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 
 @contextmanager
 def connect(inventory, **_):

@@ -13,12 +13,12 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.drills.safety.journal import Journal, read
+from blackstart.drills.safety.lease import lease_directory
+from blackstart.drills.safety.open_drills import register_open_drill
+from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import Site
-from blackstart.safety.journal import Journal, read
-from blackstart.safety.lease import lease_directory
-from blackstart.safety.open_drills import register_open_drill
-from blackstart.safety.open_faults import PLANNED
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -133,7 +133,7 @@ def test_recover_without_an_inventory_prints_the_command_for_the_site_with_a_lef
     register_open_drill(lease_directory(), "lab", path, ())
     (here / "another place").mkdir()
     monkeypatch.chdir(here / "another place")
-    monkeypatch.setattr("blackstart.rack.location.RackLocation.is_up", False)
+    monkeypatch.setattr("blackstart.practice.rack.location.RackLocation.is_up", False)
     result = CliRunner().invoke(blackstart, words)
     printed = result.output or str(result.exception)
     assert getattr(result.exception, "exit_code", result.exit_code) == 3
@@ -215,7 +215,7 @@ def test_recover_exits_3_when_the_disk_is_too_full_to_record_the_revert(
         raise OSError(errno.ENOSPC, "No space left on device")
 
     with monkeypatch.context() as full:
-        full.setattr("blackstart.safety.journal.os.write", refuse)
+        full.setattr("blackstart.drills.safety.journal.os.write", refuse)
         code, said = typed("recover")
     assert code == 3
     assert "a1 has finished booting" in said

@@ -8,7 +8,7 @@ import pytest
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart import kill_service, restart_service, step_clock, stop_service
-from blackstart.drill import Drill
+from blackstart.drills.engine import Drill
 from blackstart.errors import ScenarioError
 from blackstart.model.parts import Path
 from tests.support.common import inline_pytest

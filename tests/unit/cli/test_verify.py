@@ -14,14 +14,14 @@ from unittest.mock import patch
 import pytest
 
 from blackstart.cli.verify_twin import Twins
+from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import UsageError
-from blackstart.faults.reboot import reboot
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.deficiency import Deficiency
-from blackstart.simulation.world import World
-from blackstart.verification.checks import (
+from blackstart.verify.verification.checks import (
     CHECKS,
     _setup_errors,
     checks_directory,
@@ -169,7 +169,9 @@ def test_verify_forecasts_downtime_from_earlier_drills(home: Home) -> None:
 def test_crash_in_the_downtime_forecast_does_not_change_the_verify_verdict(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
-        conftest.write("import blackstart.forecast.collect as f\nf.forecast = lambda *_: 1/0\n")
+        conftest.write(
+            "import blackstart.predict.forecast.collect as f\nf.forecast = lambda *_: 1/0\n"
+        )
     done = home.verify("--before", "reboot:a1")
     assert (done.returncode, done.stdout[:2]) == (0, "GO")
     assert "no forecast could be made (ZeroDivisionError" in done.stdout

@@ -166,6 +166,6 @@ def test_slow_verify_prints_the_name_of_the_running_check_on_stderr(home, monkey
 
 
 def test_verify_timeout_exits_3_and_names_the_step_that_was_running(home, monkeypatch):
-    monkeypatch.setattr("blackstart.verification.checks.BOUND_S", 0.001)
+    monkeypatch.setattr("blackstart.verify.verification.checks.BOUND_S", 0.001)
     done = home.verify()
     assert (done.returncode, done.stderr.endswith(", while loading checks\n")) == (3, True)

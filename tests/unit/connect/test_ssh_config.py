@@ -20,12 +20,12 @@ from blackstart.cli import discover_hosts, logins
 from blackstart.cli.discover_hosts import hosts_to_read, parse_discovered_inventory, read_hosts
 from blackstart.cli.logins import default_ssh_access, login_for
 from blackstart.connect import access
-from blackstart.discover.document import render_hosts_inventory
+from blackstart.drills.faults.base import manual_command
 from blackstart.drivers.names import DnsLookup
 from blackstart.errors import BlackstartError, ProbeBroken, Unproven, Unreachable
-from blackstart.faults.base import manual_command
 from blackstart.model.inventory import Inventory
-from blackstart.probes.plan import probes_for
+from blackstart.observe.discover.document import render_hosts_inventory
+from blackstart.observe.probes.plan import probes_for
 from tests import programs
 from tests.support.servers.sshd import free_port, make_key, running
 

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from blackstart.collect.site import SiteCollector
 from blackstart.connect.wiring import connect
 from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.maas.driver import Maas
@@ -16,6 +15,7 @@ from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
+from blackstart.observe.collect.site import SiteCollector
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port
 

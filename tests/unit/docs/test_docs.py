@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli.main import COMMANDS
+from blackstart.drills.safety.guard import GUARDS
 from blackstart.model.fault_table import SHIPPED
-from blackstart.safety.guard import GUARDS
 from tests.support.docs.authoring import (
     API_PAGE,
     HELPERS_PAGE,

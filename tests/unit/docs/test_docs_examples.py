@@ -18,7 +18,7 @@ from blackstart.cli.main import blackstart
 from blackstart.errors import InventoryError
 from blackstart.loader.document import read_yaml
 from blackstart.loader.inventory import parse
-from blackstart.replay.model import Incident
+from blackstart.practice.replay.model import Incident
 from tests.support.docs.pages import PAGES
 from tests.support.paths import ROOT
 

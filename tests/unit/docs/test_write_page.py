@@ -9,11 +9,11 @@ from unittest.mock import patch
 
 import pytest
 
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants.base import Invariant
 from blackstart.errors import Found
-from blackstart.faults.reboot import reboot
-from blackstart.invariants.base import Invariant
 from blackstart.model import fault_table
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.checks.host_boots import fstab
 from tests.support.docs.authoring import PAGE
 from tests.support.drills.bench import Bench

@@ -13,8 +13,8 @@ from blackstart.drivers.known_addresses import resolve
 from blackstart.drivers.ssh.connection import SshTarget, connect_verified
 from blackstart.errors import Unproven, Unreachable, Untrusted
 from blackstart.model.families import family
-from blackstart.verification.named import Named
-from blackstart.verification.outage import unresolved_name_findings
+from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.outage import unresolved_name_findings
 from tests.support.servers import sshd
 from tests.support.servers.tls_server import Reply
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.kubectl import KUBECONFIGS, find_kubectl
-from blackstart.hoststate.kubernetes.probe.api import DISTRIBUTIONS
+from blackstart.observe.hoststate.kubernetes.probe.api import DISTRIBUTIONS
 from tests.support.vendors.fake_kubectl import below, install
 
 K3S, RKE2, KUBEADM, K0S, MICROK8S = KUBECONFIGS

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
+from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests, disk_config_key
 from blackstart.errors import Rejected, TimedOut
-from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
 from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_network import nic_macs

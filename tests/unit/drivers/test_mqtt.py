@@ -18,9 +18,9 @@ from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.shipped import resolve_shipped
+from blackstart.verify.automation import publish as monitoring
 from tests.support.reports.drill_directory import Story, make
 
 ENTITIES = 6

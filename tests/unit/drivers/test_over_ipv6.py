@@ -18,7 +18,7 @@ from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.drivers.tls import TlsLook
 from blackstart.loader.inventory import parse
-from blackstart.probes.http import HttpProbe, create_tls_context
+from blackstart.observe.probes.http import HttpProbe, create_tls_context
 from tests.support.servers.tls_server import Authority, Reply, Server, _Handler, serving
 from tests.support.vendors.pve_responses import data
 from tests.support.vendors.pve_token import TOKEN

@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from blackstart.drivers.tls import TlsLook
-from blackstart.probes.http import create_tls_context
+from blackstart.observe.probes.http import create_tls_context
 from tests.support.servers.json_client import BOUNDS, asking
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, serving

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart import ServiceTarget, oom_kill
-from blackstart.faults.service_processes import read_processes
+from blackstart.drills.faults.service_processes import read_processes
 from blackstart.linux.cgroups import locate
 from tests.support.hosts.fake_proc import FakeHost
 

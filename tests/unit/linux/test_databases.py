@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from blackstart.collect.writes.contents import identify
 from blackstart.linux import databases
+from blackstart.observe.collect.writes.contents import identify
 
 FILES = ["/a/load.rrd", "/a/wal/00000012", "/a/Library.sqlitedb", "/a/b.bolt", "/a/MANIFEST-000004"]
 

@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from blackstart.hoststate.kubernetes.probe import node
 from blackstart.model.mounting import is_network_fstype
+from blackstart.observe.hoststate.kubernetes.probe import node
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,11 @@ import subprocess
 
 import pytest
 
-from blackstart.collect.here import _read_resolvers
-from blackstart.collect.host.names import read_resolvers
-from blackstart.hoststate.compare import compare
-from blackstart.hoststate.subject import Unknown
-from blackstart.hoststate.subjects.clients import NAME_SERVERS
+from blackstart.observe.collect.here import _read_resolvers
+from blackstart.observe.collect.host.names import read_resolvers
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.subject import Unknown
+from blackstart.observe.hoststate.subjects.clients import NAME_SERVERS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import parse
 

@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from blackstart.collect.host import services
-from blackstart.collect.host.units import UNITS
 from blackstart.drivers.sections import HIDDEN, ShellFile
 from blackstart.linux import systemd
+from blackstart.observe.collect.host import services
+from blackstart.observe.collect.host.units import UNITS
 from tests.support.hosts.local_runner import LocalRunner, tool
 
 (SHOW_UNITS,) = (section.line for section in UNITS.sections if section.name == "units")

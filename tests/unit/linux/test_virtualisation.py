@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from blackstart.collect.host.boot import SECTIONS
-from blackstart.collect.host.machine import parse_container_type
-from blackstart.hoststate.subjects.system import SYSTEM
+from blackstart.observe.collect.host.boot import SECTIONS
+from blackstart.observe.collect.host.machine import parse_container_type
+from blackstart.observe.hoststate.subjects.system import SYSTEM
 from tests.support.states.subject_cases import parse
 
 KERNEL = {f"proc/sys/kernel/{name}": "a" for name in ("osrelease", "random/boot_id", "hostname")}

@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 import pytest
 
+from blackstart.drills.faults.own import custom_fault
 from blackstart.errors import InventoryError
-from blackstart.faults.own import custom_fault
 from blackstart.loader.inventory import load
 from blackstart.model import fault_table
 from blackstart.model.fault_table import faults, kind_of

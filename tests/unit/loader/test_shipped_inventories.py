@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from blackstart.loader.inventory import load, parse
-from blackstart.rack.network import BRIDGE
-from blackstart.rack.seed import hypervisor
-from blackstart.rack.topology import PVE
+from blackstart.practice.rack.network import BRIDGE
+from blackstart.practice.rack.seed import hypervisor
+from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
 from tests.support.sites.rack_inventory import RACK
 

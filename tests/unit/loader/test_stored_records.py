@@ -10,17 +10,17 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.hoststate.assessment import assess
 from blackstart.loader.stored import DamagedFile, UnusableFile
 from blackstart.model.finding import Origin
-from blackstart.monitoring.watch.state import read_state, write_state
-from blackstart.monitoring.watch.twins import hosts_due_for_twin
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings import book
 from blackstart.reports.history.verifications import read_log, read_result
-from blackstart.upgrades.store import load_state, save_state
-from blackstart.verification.memory import read_memory, update_memory
+from blackstart.verify.automation.watch.state import read_state, write_state
+from blackstart.verify.automation.watch.twins import hosts_due_for_twin
+from blackstart.verify.verification.memory import read_memory, update_memory
 from tests.support.copies import twin_states
 from tests.support.paths import ROOT
 from tests.support.verify.stored_findings import accept, failure, recorded, run

@@ -2,11 +2,11 @@
 
 import pytest
 
-from blackstart.clusters.compare import describe_redundancy
-from blackstart.clusters.merge import locate
-from blackstart.hoststate.machines import completed_network, site_map
 from blackstart.model.address_map import address_map, interface_entries
 from blackstart.model.cluster import Health
+from blackstart.observe.clusters.compare import describe_redundancy
+from blackstart.observe.clusters.merge import locate
+from blackstart.observe.hoststate.machines import completed_network, site_map
 from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, RESOLVER, two_nodes, with_pihole
 from tests.support.states.cluster_views import cluster, member
 from tests.support.states.hypervisor_states import BOOTED, node, vm

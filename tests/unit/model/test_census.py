@@ -9,10 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.collect import census as collecting
-from blackstart.collect.host import census as host_census
-from blackstart.collect.host.census import HostContents
-from blackstart.drill.undeclared import BOUND_S, wait_for_undeclared
+from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.hypervisor import Wires
 from blackstart.drivers.sections import SectionOutput
@@ -29,7 +26,10 @@ from blackstart.model.census import (
 from blackstart.model.differences import compare
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from blackstart.model.inventory import Inventory
-from blackstart.simulation.world import World
+from blackstart.observe.collect import census as collecting
+from blackstart.observe.collect.host import census as host_census
+from blackstart.observe.collect.host.census import HostContents
+from blackstart.practice.simulation.world import World
 from tests.support.checks.look_files import shown
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of

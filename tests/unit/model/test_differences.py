@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.invariants.nothing_else_changed import differences_after_drill
+from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry, Lease
 from blackstart.model.differences import (
     Difference,

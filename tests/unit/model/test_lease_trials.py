@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import DrillUnproven
+from blackstart.drills.engine import DrillUnproven
+from blackstart.drills.faults.service import restart_service
+from blackstart.drills.safety.halt import halt
 from blackstart.errors import Refusal
-from blackstart.faults.service import restart_service
 from blackstart.loader.inventory import load
 from blackstart.model.dhcp_facts import LeaseTrial
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.safety.halt import halt
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import CASES, promises
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of

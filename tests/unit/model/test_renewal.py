@@ -7,13 +7,13 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.drill import Drill
-from blackstart.drill.clock import STEP_S
+from blackstart.drills.engine import Drill
+from blackstart.drills.engine.clock import STEP_S
+from blackstart.drills.safety.deadman import Renewal
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.model.deadman import DeadMan
-from blackstart.safety.deadman import Renewal
-from blackstart.simulation.drivers import SimulatedGuests
-from blackstart.simulation.world import Lies, SimulatedClock, World
+from blackstart.practice.simulation.drivers import SimulatedGuests
+from blackstart.practice.simulation.world import Lies, SimulatedClock, World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 

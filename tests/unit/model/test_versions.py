@@ -8,8 +8,6 @@ from itertools import pairwise
 
 import pytest
 
-from blackstart.hoststate.compare import compare
-from blackstart.hoststate.model import HostState, System
 from blackstart.model.host_boot import Kernels
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.observed import Observed
@@ -19,6 +17,8 @@ from blackstart.model.versions import (
     version_series,
     version_sort_key,
 )
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.model import HostState, System
 
 PACKAGES = [
     *("0.9", "1.0~~", "1.0~rc1", "1.0~rc2", "1.0~rc10", "1.0", "1.0-1~bpo12+1", "1.0-1"),

@@ -13,12 +13,12 @@ from types import SimpleNamespace
 import pytest
 from distributed import Client, get_worker
 
-from blackstart.collect.looking import ALL, FACTS, HOSTS, take_snapshots
 from blackstart.connect.wiring import connect
 from blackstart.errors import TimedOut, Unproven, UsageError
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unknown_record
+from blackstart.observe.collect.looking import ALL, FACTS, HOSTS, take_snapshots
 from blackstart.plugin import census, engine
 from tests.support.servers import sshd
 from tests.support.servers.dask_cluster import BOUND_S, Cluster, until

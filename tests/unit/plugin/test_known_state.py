@@ -7,16 +7,16 @@ from datetime import UTC, datetime
 
 import pytest
 
-from blackstart.drill import Drill
+from blackstart.drills.engine import Drill
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
 from blackstart.errors import Refusal
-from blackstart.faults.reboot import reboot
-from blackstart.invariants import guests_boot
 from blackstart.model.verdict import Verdict
-from blackstart.monitoring.schedule import Schedule
 from blackstart.plugin import known_state
+from blackstart.practice.simulation.world import World
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
-from blackstart.simulation.world import World
+from blackstart.verify.automation.schedule import Schedule
 from tests.support.drills.harness import Harness
 from tests.support.drills.plugin_runner import run
 from tests.support.sites.inventories import small_site

@@ -9,9 +9,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from blackstart.faults.own import custom_fault
+from blackstart.drills.faults.own import custom_fault
+from blackstart.drills.safety.terms import unused_path
 from blackstart.model import fault_table
-from blackstart.safety.terms import unused_path
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import SCENARIO, inventory_text, run
 from tests.support.paths import ROOT
@@ -80,8 +80,8 @@ def test_no_two_drills_share_a_directory(tmp_path: Path) -> None:
 
 SERVING = """
 import pytest
-from blackstart.faults.reboot import reboot
-from blackstart.invariants import guests_boot
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
 
 @pytest.mark.drill(fault="reboot", budget="5m", serving="{serving}")
 def test_served(drill, node):
@@ -112,7 +112,7 @@ def test_a_scenario_that_finds_no_target_is_3(pytester: pytest.Pytester) -> None
     pytester.makepyfile(
         test_loop="""
 import pytest
-from blackstart.faults.reboot import reboot
+from blackstart.drills.faults.reboot import reboot
 
 @pytest.mark.drill(fault="reboot", budget="5m")
 def test_every_rack(drill):
@@ -158,8 +158,8 @@ def test_a_signal_puts_everything_back_first(pytester: pytest.Pytester, sign: st
         test_signal=f"""
 import os, signal
 import pytest
-from blackstart.faults.reboot import reboot
-from blackstart.invariants import guests_boot
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
 
 @pytest.mark.drill(fault="reboot", budget="5m")
 def test_reboot(drill, node):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.drill import Drill
-from blackstart.drill.scenario_lint import lint_scenario
+from blackstart.drills.engine import Drill
+from blackstart.drills.engine.scenario_lint import lint_scenario
 from blackstart.model.inventory import Inventory
-from blackstart.rack import enter
+from blackstart.practice.rack import enter
 from tests.support.drills.plugin_runner import inventory_text, run
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site

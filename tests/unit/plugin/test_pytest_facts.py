@@ -13,7 +13,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.readiness import HypervisorAndBmcFacts
 from blackstart.plugin import looking as pytest_facts
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 from tests.support.sites import proxmox_site as well
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of

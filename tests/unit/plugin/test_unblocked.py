@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill import Drill
-from blackstart.drill.observers import Progress
+from blackstart.drills.engine import Drill
+from blackstart.drills.engine.observers import Progress
+from blackstart.drills.safety.halt import halt
 from blackstart.plugin.unblocked import Unblocked
-from blackstart.safety.halt import halt
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 

@@ -11,7 +11,7 @@ from blackstart._compat.table import FIXTURES
 from tests.support.docs.public_api import HELPERS, MODULES, exported_names
 from tests.support.paths import ROOT
 
-FOLDERS = ("checks", "scenarios", "blackstart/starter")
+FOLDERS = ("checks", "scenarios", "blackstart/cli/starter")
 PAGES = ("README.md", "docs/write.md")
 
 

@@ -31,7 +31,7 @@ ONLY_BY = {"rack": {"locate"}, "simulation": set(), "twin": {"rack"}}
 """Packages that only these may import, besides the entry points."""
 ABOVE_ALL = {"api", "facts", "helpers", "plugin", "cli", "__init__", "__main__"}
 """These import any part but the rack, which is an application of the product."""
-NAMES_THE_RACK = {"cli/main.py", "replay/bench.py"}
+NAMES_THE_RACK = {"cli/main.py", "practice/replay/bench.py"}
 """By a text: the command ``rack``, and processes of their own for replays on the rack."""
 
 
@@ -110,9 +110,10 @@ def test_nobody_imports_the_rack_by_its_name_as_a_text() -> None:
     naming = {
         str(path.relative_to(PACKAGE))
         for path in FILES
-        if "rack" not in path.relative_to(PACKAGE).parts and "blackstart.rack" in path.read_text()
+        if "rack" not in path.relative_to(PACKAGE).parts
+        and "blackstart.practice.rack" in path.read_text()
         for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Constant) and str(node.value).startswith("blackstart.rack")
+        if isinstance(node, ast.Constant) and str(node.value).startswith("blackstart.practice.rack")
     }
     assert naming == NAMES_THE_RACK
 

@@ -13,11 +13,11 @@ from types import FunctionType
 from unittest import mock
 
 import pytest
+from blackstart.drill.source import MAKERS
 
 from blackstart import __version__, api
 from blackstart._compat.modules import moved_modules
 from blackstart._compat.table import NAMES as RENAMED
-from blackstart.drill.source import MAKERS
 from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
 

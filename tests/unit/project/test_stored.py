@@ -13,16 +13,16 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.copies.rehearsal.model import RestoreBatch
+from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.finding import FINDINGS
-from blackstart.rehearsal.model import RestoreBatch
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import Allure, page
 from blackstart.reports.drill.summary import Summary
-from blackstart.safety.open_faults import find_open_faults
-from blackstart.simulation.world import World
 from tests import preloaded
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies

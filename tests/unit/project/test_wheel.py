@@ -23,7 +23,7 @@ import pytest
 sys.path.append({str(ROOT)!r})  # last: blackstart is that of the wheel
 sys.modules.setdefault("matplotlib", None)  # pictures have tests of their own, and take seconds
 from tests.support.sites.simulated import site_of
-from blackstart.simulation.world import Lies, World
+from blackstart.practice.simulation.world import Lies, World
 
 @pytest.fixture(scope="session")
 def site(inventory):
@@ -119,7 +119,7 @@ def test_git_and_an_sdist_carry_what_is_shipped_as_files(tmp_path: Path) -> None
     }
     assert len(shipped) > len(folders)
     scripts = {str(path.relative_to(cloned)) for path in cloned.glob("blackstart/**/*.sh")}
-    assert "blackstart/collect/host/docker.sh" in scripts
+    assert "blackstart/observe/collect/host/docker.sh" in scripts
     for place in (cloned, source):
         with ZipFile(wheel.build("wheel", place, place)) as made:
             assert shipped | scripts <= {*made.namelist()}

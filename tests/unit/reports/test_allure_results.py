@@ -141,7 +141,7 @@ def test_allure_environment_categories_and_executor_files_are_written(tmp_path: 
     [
         (f"blackstart.errors.Refusal: {Refusal(['consent: no'])}", "Refused"),
         ("refused, nothing was changed: consent", "Refused"),
-        ("blackstart.drill.DrillUnproven: UNPROVEN fault-bit [pve1]", "Unproven"),
+        ("blackstart.drills.engine.DrillUnproven: UNPROVEN fault-bit [pve1]", "Unproven"),
     ],
 )
 def test_refused_and_unproven_drills_each_get_their_own_allure_category(

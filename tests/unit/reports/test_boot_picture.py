@@ -10,8 +10,8 @@ from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch
 
-from blackstart.graph.builder import BootInputs
-from blackstart.graph.outlook import Outlook, analyse_boot_graph
+from blackstart.predict.graph.builder import BootInputs
+from blackstart.predict.graph.outlook import Outlook, analyse_boot_graph
 from blackstart.reports.boot_graph.layout import BOX, connector_lines, layout
 from blackstart.reports.boot_graph.picture import draw, figure_of
 from blackstart.ui import style

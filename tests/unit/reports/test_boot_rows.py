@@ -1,9 +1,9 @@
 """The rows of a verdict count only what was judged, and claim only the times that were seen."""
 
-from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.model import Units
-from blackstart.hoststate.outages import Reading, time_boot
 from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.model import Units
+from blackstart.observe.hoststate.outages import Reading, time_boot
 from blackstart.reports.questions import Measurements
 from tests.support.states.hypervisor_states import container, node, rebooted, vm
 

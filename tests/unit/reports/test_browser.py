@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.graph.outlook import analyse_boot_graph
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.power.page import save_forecast
+from blackstart.predict.graph.outlook import analyse_boot_graph
+from blackstart.predict.power.page import save_forecast
 from blackstart.reports.boot_graph.picture import draw
 from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import render, render_without_allure

@@ -6,11 +6,11 @@ import json
 from pathlib import Path
 from typing import Any
 
-from blackstart.forecast.model import STEP, Forecast, Occasion
+from blackstart.drills.safety.journal import FILE_NAME, Journal
 from blackstart.model.verdict import MEASURED, Judgement, Verdict
+from blackstart.predict.forecast.model import STEP, Forecast, Occasion
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary
-from blackstart.safety.journal import FILE_NAME, Journal
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
 
 

@@ -17,6 +17,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.drills.safety.chain import next_chain_link
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
@@ -34,7 +35,6 @@ from blackstart.reports.evidence.pack import (
 )
 from blackstart.reports.findings.book import load_current_findings
 from blackstart.reports.findings.deficiency import Deficiency
-from blackstart.safety.chain import next_chain_link
 from tests.support.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"

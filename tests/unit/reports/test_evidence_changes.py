@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from blackstart.drills.safety.chain import next_chain_link
 from blackstart.errors import BlackstartError
 from blackstart.reports.evidence.pack import MANIFEST, as_zip, pack, unzip, verify_pack
-from blackstart.safety.chain import next_chain_link
 from tests.support.reports.drill_directory import Story, make
 
 DRILLS = 12

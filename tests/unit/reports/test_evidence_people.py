@@ -8,20 +8,20 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drill.preflight import known_backups
+from blackstart.drills.engine.preflight import known_backups
+from blackstart.drills.safety.afterwards import TOLD, append_to_finished_journal
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import Volume
 from blackstart.model.restore_points import KNOWN
+from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.evidence.pack import PAGE, pack, unzip, verify_pack
 from blackstart.reports.history.record import Missed, missed_runs_file, note_missed
-from blackstart.safety.afterwards import TOLD, append_to_finished_journal
-from blackstart.safety.journal import Journal
-from blackstart.safety.lease import hold_site_lock
-from blackstart.simulation.world import World
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of

@@ -14,11 +14,11 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.reports.history.record import Missed, note_missed
 from blackstart.runtime.shipped import resolve_shipped
+from blackstart.verify.automation import publish as monitoring
 from tests.support.reports.drill_directory import Story, make
 from tests.support.reports.page_text import ODD, texts
 

@@ -6,8 +6,18 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from blackstart.forecast.expectation import Expectation
-from blackstart.forecast.model import (
+from blackstart.drills.invariants.came_back import HostRecord, judge_host
+from blackstart.model.coverage import Coverage
+from blackstart.model.host_comparison import HostComparison, Row
+from blackstart.model.inventory import Tolerance
+from blackstart.model.observed import unknown_fact
+from blackstart.model.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.model import Container, Mount
+from blackstart.practice.rack.demo.drills import DEFECTS
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.forecast.model import (
     Basis,
     Forecast,
     Interval,
@@ -16,17 +26,7 @@ from blackstart.forecast.model import (
     Score,
     Scored,
 )
-from blackstart.forecast.report import measured_score, notes
-from blackstart.hoststate.assessment import assess
-from blackstart.hoststate.model import Container, Mount
-from blackstart.invariants.came_back import HostRecord, judge_host
-from blackstart.model.coverage import Coverage
-from blackstart.model.host_comparison import HostComparison, Row
-from blackstart.model.inventory import Tolerance
-from blackstart.model.observed import unknown_fact
-from blackstart.model.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
-from blackstart.model.verdict import Judgement, Verdict
-from blackstart.rack.demo.drills import DEFECTS
+from blackstart.predict.forecast.report import measured_score, notes
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import describe_gaps
 from blackstart.reports.drill.questions import rows_of_drill

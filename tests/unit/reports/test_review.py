@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli.report import read_report_status
+from blackstart.drills.safety import drill_cache
+from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.model.verdict import Verdict
-from blackstart.monitoring.publish import render_page
 from blackstart.reports.drill import allure_program, drill_pages
 from blackstart.reports.drill.allure import render
 from blackstart.reports.drill.allure_results import write_result
@@ -21,8 +22,7 @@ from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.findings import book
 from blackstart.reports.history.record import STORED_DRILLS, Attempt, Line, history
 from blackstart.reports.reasons import shorten_reason
-from blackstart.safety import drill_cache
-from blackstart.safety.open_faults import find_open_faults
+from blackstart.verify.automation.publish import render_page
 from tests.support.reports import drill_directory as stories
 from tests.support.reports.drill_directory import Story, make
 from tests.support.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing

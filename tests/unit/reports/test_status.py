@@ -8,6 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.copies.twin import loss
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.ages import format_age
@@ -15,16 +16,15 @@ from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Origin, Severity, decide
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.model.verify_result import VerifyResult
-from blackstart.monitoring import publish as monitoring
-from blackstart.power.page import save_forecast
+from blackstart.predict.power.page import save_forecast
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history import verifications
 from blackstart.runtime.shipped import resolve_shipped
-from blackstart.twin import loss
-from blackstart.verification.results import log_verification
+from blackstart.verify.automation import publish as monitoring
+from blackstart.verify.verification.results import log_verification
 from tests.support.reports.drill_directory import Story, make
 from tests.support.reports.page_text import ODD, texts
 from tests.support.sites import power_sites

@@ -10,10 +10,10 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.forecast.estimates import operation_key
+from blackstart.drills.safety.journal import TWIN_OF
 from blackstart.model.strength import Strength
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.monitoring.publish import read_status, render_page, write_metrics
+from blackstart.predict.forecast.estimates import operation_key
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.earlier import past_drills
 from blackstart.reports.findings.book import (
@@ -25,8 +25,8 @@ from blackstart.reports.findings.book import (
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import History, history
-from blackstart.safety.journal import TWIN_OF
-from blackstart.verification.recall import with_open_failures
+from blackstart.verify.automation.publish import read_status, render_page, write_metrics
+from blackstart.verify.verification.recall import with_open_failures
 from tests.support.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing, lasting
 
 NOW = datetime(2026, 6, 1, tzinfo=UTC)

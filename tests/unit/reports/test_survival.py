@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.drills.safety.journal import TWIN_OF
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill import overview
@@ -19,7 +20,6 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.survival import collect
 from blackstart.reports.survival.collect import survival_of_drills, survival_of_site
 from blackstart.reports.survival.model import Result, Survival
-from blackstart.safety.journal import TWIN_OF
 from tests.support.reports import drill_directory
 from tests.support.reports.stored_site import (
     DAY_S,

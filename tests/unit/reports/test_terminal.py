@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from blackstart.invariants.came_back import NAME as CAME_BACK
+from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show

@@ -20,8 +20,8 @@ SCENARIO = """
 import os, time
 from pathlib import Path
 import pytest
-from blackstart.faults.reboot import reboot
-from blackstart.invariants import guests_boot
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
 
 @pytest.mark.drill(fault="reboot", budget="5m")
 def test_reboot(drill):

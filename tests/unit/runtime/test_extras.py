@@ -76,7 +76,7 @@ def test_a_controller_that_speaks_ipmi(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 WITHOUT_RACK = """
-sys.modules["blackstart.rack"] = None
+sys.modules["blackstart.practice.rack"] = None
 from click.testing import CliRunner
 from blackstart.cli.main import COMMANDS, blackstart
 for name in COMMANDS.keys() - {"rack"}:

@@ -12,7 +12,7 @@ import click
 import pytest
 
 from blackstart.cli.main import COMMANDS, blackstart
-from blackstart.faults.base import manual_command
+from blackstart.drills.faults.base import manual_command
 from blackstart.loader.inventory import parse
 from blackstart.reports.drill.allure_program import ALLURE_VERSION, cache_directory
 from blackstart.runtime.invocation import (

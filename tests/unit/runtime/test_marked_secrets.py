@@ -11,9 +11,9 @@ import pytest
 from blackstart.drivers import notify
 from blackstart.loader.inventory import load
 from blackstart.model.facts import Observed, SiteFacts
-from blackstart.monitoring import notify as telling
-from blackstart.simulation import drivers
-from blackstart.simulation.world import World
+from blackstart.practice.simulation import drivers
+from blackstart.practice.simulation.world import World
+from blackstart.verify.automation import notify as telling
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST, SCENARIO, inventory_text
 from tests.support.paths import ROOT

@@ -10,20 +10,20 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from blackstart.collect.rescue import SECTIONS, format_rescue_notes
-from blackstart.drill import Drill, DrillFailed, DrillUnproven
+from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
+from blackstart.drills.faults.nas import block_ports_on_nas
+from blackstart.drills.invariants import mounts_answer
+from blackstart.drills.safety.journal import Reading, read
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.proxmox.answers import redacted_config_strings
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Rejected
-from blackstart.faults.nas import block_ports_on_nas
-from blackstart.invariants import mounts_answer
 from blackstart.model.facts import Mount, SiteFacts
+from blackstart.observe.collect.rescue import SECTIONS, format_rescue_notes
+from blackstart.practice.simulation.snapshot import observed
+from blackstart.practice.simulation.world import World
 from blackstart.runtime.redaction import mask, redact_config_lines, without_secrets
-from blackstart.safety.journal import Reading, read
-from blackstart.safety.terms import Terms
-from blackstart.simulation.snapshot import observed
-from blackstart.simulation.world import World
 from tests.support.common.text_strategies import CHARACTERS
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Watcher

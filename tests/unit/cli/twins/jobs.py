@@ -10,13 +10,13 @@ import threading
 from dataclasses import replace
 
 from blackstart.cli.twins import worker
-from blackstart.hoststate.read import StateReader
-from blackstart.twin import emulator, judge, trial
-from blackstart.twin.blame.live import LiveHost
-from blackstart.twin.blocks import BlockCache
-from blackstart.twin.loss import UNITS, Loss
-from blackstart.twin.machine import Machine
-from blackstart.twin.reader import Reader
+from blackstart.copies.twin import emulator, judge, trial
+from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blocks import BlockCache
+from blackstart.copies.twin.loss import UNITS, Loss
+from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.reader import Reader
+from blackstart.observe.hoststate.read import StateReader
 from tests.support.copies import twin_host
 from tests.support.copies.twin_states import snapshot
 

@@ -19,7 +19,7 @@ from tests.support.copies.twin_host import wait_until
 from tests.support.servers.dask_cluster import Cluster, running
 from tests.support.servers.sshd import free_port
 from tests.unit.cli.twins import jobs
-from tests.unit.twin.conftest import qemu  # noqa: F401
+from tests.unit.copies.twin.conftest import qemu  # noqa: F401
 
 TIMEOUT_S = 600
 pytestmark = pytest.mark.timeout(2 * TIMEOUT_S)

@@ -10,13 +10,13 @@ import pytest
 from blackstart.cli import verify, verify_twin
 from blackstart.cli.twins import local, progress, trials
 from blackstart.cli.twins.options import TwinOptions, take_twin_options
+from blackstart.copies.twin.change.model import Change
+from blackstart.copies.twin.loss import SLOW, UNITS, Loss
+from blackstart.copies.twin.trial import READING, Trial
 from blackstart.errors import Rejected, TimedOut, UsageError
 from blackstart.model.census import Census, FoundGuest, HostCensus
 from blackstart.model.verdict import Verdict
-from blackstart.twin.change.model import Change
-from blackstart.twin.loss import SLOW, UNITS, Loss
-from blackstart.twin.trial import READING, Trial
-from blackstart.verification import run
+from blackstart.verify.verification import run
 from tests.support.copies.twin_host import wait_until
 from tests.support.verify.scripted_host import finding, scripted_home
 

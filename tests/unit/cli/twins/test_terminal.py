@@ -17,7 +17,7 @@ import fcntl, sys, termios, time
 from pathlib import Path
 from blackstart.cli.verify_twin import TwinOptions, boot_twins
 from blackstart.model.inventory import Inventory
-from blackstart.twin.trial import Trial
+from blackstart.copies.twin.trial import Trial
 from blackstart.ui.progress import showing_progress
 
 def twin(trial):

@@ -5,19 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import count
 
-from blackstart.drill import Drill
-from blackstart.drill.recover import Recovering
+from blackstart.drills.engine import Drill
+from blackstart.drills.engine.recover import Recovering
+from blackstart.drills.invariants import default_invariants
+from blackstart.drills.safety.journal import read
+from blackstart.drills.safety.open_faults import open_faults
+from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.power import PreferredPower
-from blackstart.invariants import default_invariants
 from blackstart.model.inventory import Consent
 from blackstart.model.power_switch import PowerSwitch
-from blackstart.safety.journal import read
-from blackstart.safety.open_faults import open_faults
-from blackstart.safety.terms import Terms
-from blackstart.simulation.drivers import SimulatedPower
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.switches import SimulatedSwitch
-from blackstart.simulation.world import World
+from blackstart.practice.simulation.drivers import SimulatedPower
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.switches import SimulatedSwitch
+from blackstart.practice.simulation.world import World
 from tests.support.sites.power_outage_site import whole
 from tests.support.sites.simulated import site_of
 

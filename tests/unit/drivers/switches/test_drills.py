@@ -7,15 +7,15 @@ from contextlib import suppress
 
 import pytest
 
-from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.faults.base import PLAN
+from blackstart.drills.faults.cold_start import cold_start
+from blackstart.drills.faults.reboot import power_cut
+from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import Refusal, Rejected, Unreachable
-from blackstart.faults.base import PLAN
-from blackstart.faults.cold_start import cold_start
-from blackstart.faults.reboot import power_cut
-from blackstart.faults.registry import reverter_of
 from blackstart.model.power_switch import PowerSwitch
-from blackstart.simulation.switches import SimulatedSwitch
+from blackstart.practice.simulation.switches import SimulatedSwitch
 from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory
 

@@ -7,14 +7,14 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from blackstart.drill import DrillUnproven
+from blackstart.drills.engine import DrillUnproven
+from blackstart.drills.faults.cold_start import cold_start
+from blackstart.drills.faults.packet_loss import lose_packets
+from blackstart.drills.faults.reboot import power_cut
 from blackstart.errors import Refusal
-from blackstart.faults.cold_start import cold_start
-from blackstart.faults.packet_loss import lose_packets
-from blackstart.faults.reboot import power_cut
 from blackstart.model.circumstances import Route
-from blackstart.simulation.snapshot import observed
-from blackstart.simulation.switches import SimulatedSwitch
+from blackstart.practice.simulation.snapshot import observed
+from blackstart.practice.simulation.switches import SimulatedSwitch
 from tests.support.drills.guard_inputs import refusals, request_for
 from tests.support.sites.simulated import circumstances_of
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory

@@ -6,14 +6,14 @@ import subprocess
 
 import pytest
 
-from blackstart.drill import DrillUnproven
+from blackstart.drills.engine import DrillUnproven
+from blackstart.drills.faults import hard_reset as module
+from blackstart.drills.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP, hard_reset
+from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Refusal, Rejected, TimedOut
-from blackstart.faults import hard_reset as module
-from blackstart.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP, hard_reset
-from blackstart.faults.reboot import power_cut
-from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.snapshot import observed
+from blackstart.practice.simulation.failure_modes import Lies
+from blackstart.practice.simulation.snapshot import observed
 from tests.support.drills.guard_inputs import refusals, request_for
 from tests.support.sites.power_outage_site import whole
 from tests.support.sites.simulated import circumstances_of

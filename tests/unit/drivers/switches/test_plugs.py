@@ -7,12 +7,12 @@ import subprocess
 
 import pytest
 
-from blackstart.doctor.rounds import check_power_switch
 from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, Unreachable
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.reach import State
+from blackstart.observe.doctor.rounds import check_power_switch
 from tests.programs import needs
 from tests.support.servers.smart_plugs import (
     OldTasmota,

@@ -7,15 +7,15 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.doctor.rounds import check_power_switch
-from blackstart.drill import DrillFailed, DrillUnproven
+from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.faults.cold_start import cold_start
+from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.switches.factory import create_switch
-from blackstart.faults.cold_start import cold_start
-from blackstart.faults.reboot import power_cut
 from blackstart.model.inventory import Attestation
 from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.reach import State
+from blackstart.observe.doctor.rounds import check_power_switch
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.proxmox_cases import assert_red, assert_unproven, site
 from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving

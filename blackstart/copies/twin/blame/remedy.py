@@ -1,0 +1,47 @@
+"""Name the command that tests a service together with the machines that it needs."""
+
+from __future__ import annotations
+
+import shlex
+
+from blackstart.copies.twin.blame.decision import Missing
+from blackstart.copies.twin.blame.lacks import server_of, upstreams_of
+from blackstart.copies.twin.loss import Loss
+from blackstart.model.hosting import node_of
+from blackstart.model.inventory import Inventory
+from blackstart.observe.hoststate.model import HostState
+from blackstart.runtime.invocation import blackstart_command
+
+
+def needed_machines(loss: Loss, before: HostState, inventory: Inventory) -> list[str]:
+    """Return the nodes and guests that an unproven loss depends on, and that can have a twin."""
+    wanted = {*loss.lack.machines} if isinstance(loss.lack, Missing) else set()
+    mounts = before.mounts.value or {}
+    for problem in filter(None, (loss.problem, *loss.consequences)):
+        if problem.external and problem.part == "mounts" and problem.subject in mounts:
+            wanted.add(server_of(mounts[problem.subject]))
+        elif problem.external:
+            wanted.update(upstreams_of(problem, before))
+    for name, entry in inventory.dns.names.items() if inventory.dns else ():
+        wanted.update(map(str, entry.addresses if name in wanted else ()))
+    return [
+        name
+        for name, machine in (inventory.nodes | inventory.guests).items()
+        if wanted & {name, f"{name}.{inventory.domain}", str(machine.address)}
+        and inventory.ssh_of(node_of(inventory, name)) is not None
+    ]
+
+
+def twin_drill_command(
+    loss: Loss, host: str, before: HostState, inventory: Inventory, verify: str
+) -> str:
+    """Return the ``drill --twin`` command for a host and its dependencies, if there is one.
+
+    ``verify`` is the command that booted the twin. Hosts that it names have no inventory file.
+    """
+    others = [it for it in needed_machines(loss, before, inventory) if it != host]
+    after_verify = shlex.split(verify.partition(" verify ")[2])
+    if not others or (after_verify and not after_verify[0].startswith("-")):
+        return ""
+    twins = (word for name in (host, *others) for word in ("--twin-of", name))
+    return blackstart_command(shlex.join(["drill", "--twin", *twins]))

@@ -1,0 +1,89 @@
+"""Decide what to snapshot on a host, without changing it."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from blackstart.copies.twin.frozen import btrfs, lvm, zfs
+from blackstart.copies.twin.frozen.layout import Layout, Source, read_layout
+from blackstart.copies.twin.host import Host
+from blackstart.drills.safety.halt import halt_reason
+from blackstart.drills.safety.place import machine_directory
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError, Unreachable
+from blackstart.model.inventory import Inventory
+from blackstart.runtime.invocation import blackstart_command
+
+CONSENT = "twin-snapshot"
+"""The name under ``may_break:`` that allows snapshots."""
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotPlan:
+    """What would be snapshotted on a host.
+
+    Attributes:
+        lines: Each snapshot, or why there is none, and what is read from the running host.
+        sources: The volume groups, pools and file systems to snapshot.
+        name: The unique name of the snapshots and of their dead-man timer.
+    """
+
+    lines: tuple[str, ...]
+    sources: tuple[Source, ...] = ()
+    name: str = ""
+
+
+def plan(runner: CommandRunner, inventory: Inventory, name: str, host: Host) -> SnapshotPlan:
+    """Plan the snapshots of a host. Without consent, no command runs on it.
+
+    Raises ``Unreachable`` if the host does not answer.
+    """
+    if reason := _refusal(inventory, name):
+        return SnapshotPlan((f"no snapshot: {reason}",))
+    try:
+        return plan_layout(read_layout(runner, name, host))
+    except Unreachable:
+        raise
+    except (DriverError, ValueError, LookupError) as error:
+        return SnapshotPlan((f"no snapshot: could not read the storage layout: {error}",))
+
+
+def plan_layout(layout: Layout) -> SnapshotPlan:
+    """Plan the snapshots of everything in a layout that supports them."""
+    name = f"blackstart-twin-{secrets.token_hex(6)}"
+    found: list[Source | str] = [
+        *lvm.find(layout, name),
+        *zfs.find(layout, name),
+        *btrfs.find(layout, name),
+    ]
+    sources = tuple(it for it in found if not isinstance(it, str))
+    lines = [line for source in sources for line in source.lines]
+    lines += [it for it in found if isinstance(it, str)]
+    if not sources:
+        return SnapshotPlan(tuple(lines) or ("no snapshot: the host has no LVM, ZFS or btrfs",))
+    covered = {it for source in sources for name in source.devices for it in _mounts(layout, name)}
+    local = (name for name, device in layout.devices.items() if device.place is not None)
+    if live := sorted({it for name in local for it in _mounts(layout, name)} - covered):
+        lines.append(f"read from the running host: {', '.join(live)}")
+    return SnapshotPlan(tuple(lines), sources, name)
+
+
+def _mounts(layout: Layout, name: str) -> tuple[str, ...]:
+    return layout.devices[name].mounts
+
+
+def _refusal(inventory: Inventory, name: str) -> str | None:
+    """Return why the owner does not allow a snapshot now, if so."""
+    consent, now = inventory.may_break(name).get(CONSENT), time.time()
+    if consent is None:
+        return f"to allow one, add may_break: {{{CONSENT}: {{until: DATE}}}} to {name}"
+    if datetime.fromtimestamp(now, UTC).date() > consent.until:
+        return f"the consent of {name} to {CONSENT} expired on {consent.until}"
+    if inventory.window is not None and inventory.window.open_for_s(now) is None:
+        return "the current time is outside the maintenance window"
+    if reason := halt_reason(machine_directory(), inventory.site):
+        return f"{reason}; to allow snapshots again, run: {blackstart_command('resume')}"
+    return None

@@ -1,0 +1,118 @@
+"""Compare the inside of a hypervisor's containers with that in its twin, like any other host."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from ipaddress import IPv4Interface, ip_interface
+
+from blackstart.copies.twin.blame.examiner import Examiner, clean
+from blackstart.copies.twin.blame.lacks import remote_mounts
+from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.usage import read_usage, resolve
+from blackstart.copies.twin.comparison import NOT_COMPARED, Baseline
+from blackstart.copies.twin.host import Host
+from blackstart.copies.twin.loss import GUESTS, Loss
+from blackstart.copies.twin.machine import Machine
+from blackstart.copies.twin.segments import Segment
+from blackstart.copies.twin.states import TWIN_PARTS
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.errors import DriverError
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.readers import GuestReader
+from blackstart.pace import paced
+
+CONTAINER = "container "
+COMMAND_S = paced(60.0)
+_OF_THE_HOST = frozenset({"modules", "guests"})
+_PARTS = TWIN_PARTS - _OF_THE_HOST
+
+
+def running(state: HostState) -> list[str]:
+    """Return the names of a host's running LXC containers."""
+    guests = state.guests.value or ()
+    return [it.removeprefix(CONTAINER) for it in guests if it.startswith(CONTAINER)]
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """A live container.
+
+    Attributes:
+        segments: Its addresses on the host's wires, for which the twin's network offers leases.
+        uncompared: The gaps of its latest comparison.
+    """
+
+    tool: str
+    node: str
+    baseline: Baseline
+    segments: tuple[Segment, ...]
+    live: LiveHost
+    uncompared: list[str] = field(default_factory=list, compare=False)
+
+    @property
+    def name(self) -> str:
+        """Its name on the hypervisor."""
+        return self.baseline.name
+
+    def _inside(self, runner: CommandRunner) -> GuestRunner:
+        return GuestRunner(runner, self.node, self.name, self.tool)
+
+    def compare(self, runner: CommandRunner, slowness: float) -> list[Loss]:
+        """Return what it has lost in the twin that ``runner`` reaches."""
+        options = self.baseline.inventory.compare
+        reader = StateReader(self._inside(runner), self.name, options, _PARTS, None, slowness)
+        try:
+            state = reader.read(self.baseline.state)
+        except DriverError as error:
+            text = f"it could not be read in the twin: {clean(str(error))}"
+            return [Loss(GUESTS, "state", text, pending=True, lack=NOT_COMPARED)]
+        losses, result = self.baseline.compare(state)
+        self.uncompared[:] = result.changes.uncompared
+        return losses
+
+    def explain(
+        self, losses: Sequence[Loss], runner: CommandRunner, machine: Machine
+    ) -> list[Loss]:
+        """Add the causes from the container's own logs."""
+        examiner = Examiner(machine, self.baseline.state, self.live)
+        return examiner.explain(losses, self._inside(runner), self.name)
+
+    def qualify(self, loss: Loss) -> Loss:
+        """Return one of its losses as the host reports it."""
+        return replace(
+            loss,
+            subject=f"{self.name}/{loss.subject}",
+            text=f"in the container {self.name}, {loss.text}",
+            fix=loss.fix and f"in the container {self.name}: {loss.fix}",
+        )
+
+
+def read(runner: CommandRunner, node: Baseline, tool: str, name: str) -> Container:
+    """Read a live container through its hypervisor. Raises ``DriverError``."""
+    inside = GuestRunner(runner, node.name, name, tool)
+    state = GuestReader(inside, name, node.inventory.compare, _PARTS).read_baseline()
+    listed = inside.run(name, "grep . /sys/class/net/*/address /dev/null", timeout_s=COMMAND_S)
+    macs = {line.split("/")[4]: line[-17:] for line in listed.stdout.split() if line.count("/") > 4}
+    subnets = [ip_interface(it).network for it in node.state.addresses.value or ()]
+    own = {ip_interface(key): it.name for key, it in (state.addresses.value or {}).items()}
+    on_nics = {it: nic for it, nic in own.items() if nic.startswith("eth") and it.version == 4}
+    # The twin's network does not know a VLAN in which the host has no address.
+    is_known = all(it.network in subnets for it in on_nics)
+    omit = _OF_THE_HOST | (set() if is_known else {"addresses", "routes"})
+    leases = [(IPv4Interface(it), macs.get(nic, "")) for it, nic in on_nics.items()]
+    baseline = Baseline(name, state, node.host, node.inventory, omit)
+    live = LiveHost(read_usage(inside, name, remote_mounts(state)), partial(resolve, inside, name))
+    return Container(tool, node.name, baseline, tuple(_segments(name, leases, node.host)), live)
+
+
+def _segments(
+    name: str, leases: Collection[tuple[IPv4Interface, str]], host: Host
+) -> Iterator[Segment]:
+    for address, mac in leases:
+        for shared in host.segments:
+            if any(address.ip in it.network for it in shared.addresses):
+                yield replace(shared, interface=name, mac=mac, addresses=(address,), lease=address)

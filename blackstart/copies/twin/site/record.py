@@ -1,0 +1,64 @@
+"""Store a failed first boot of the twins as a failed cold start, so that reports show it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import closing
+from datetime import UTC, datetime
+from pathlib import Path
+
+from blackstart.drills.engine.preflight import STAND_INS
+from blackstart.drills.safety.journal import Journal, site_fields
+from blackstart.drills.safety.place import user_at_host
+from blackstart.drills.safety.terms import unused_path
+from blackstart.drivers.time import SystemClock
+from blackstart.model.hosting import node_of
+from blackstart.model.inventory import Inventory
+from blackstart.model.reasons import Reason
+from blackstart.model.site_kind import SiteKind
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.reports.drill.files import write_files
+
+SCENARIO = "test_cold_start"
+"""The first boot is a cold start, so a later pass of this scenario closes its findings."""
+
+
+def record_failed_boot(
+    drills: Path,
+    inventory: Inventory,
+    failures: Iterable[tuple[str, str]],
+    environment: Mapping[str, str],
+) -> None:
+    """Write a drill's directory below ``drills``; each failure is a machine and its problem.
+
+    Raises ``JournalError`` or ``OSError`` if writing fails.
+    """
+    site = inventory.site
+    directory = unused_path(drills / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{SCENARIO}-{site}")
+    by_node: dict[str, list[str]] = {}
+    for machine, problem in failures:
+        by_node.setdefault(node_of(inventory, machine), []).append(problem)
+    with closing(Journal(directory, SystemClock())) as journal:
+        journal.write(
+            "drill.begin",
+            scenario=f"{SCENARIO}[{site}]",
+            **site_fields(site, SiteKind.TWIN),
+            targets=[site],
+            fault="cold-start",
+            budget_s=0.0,
+            hold_s=inventory.hold,
+            by=user_at_host(),
+            parts={"real": [], "stand_in": [STAND_INS[SiteKind.TWIN]]},
+            environment=dict(environment),
+            subjects=[],
+        )
+        for node, problems in by_node.items():
+            judgement = Judgement(
+                name=Reason.FIRST_BOOT,
+                target=node,
+                verdict=Verdict.FAIL,
+                reason="; ".join(problems),
+            )
+            journal.write("judgement", **judgement.model_dump(mode="json"))
+        journal.write("drill.end", verdict=Verdict.FAIL)
+    write_files(directory, pictures=False)

@@ -1,0 +1,36 @@
+"""Read the state of a host or of its twin with ``hoststate``, listing its kernel modules once."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, StateReader
+
+TWIN_PARTS = RUNNING - NEEDS_NETWORK - {"edited", "edit_times"}
+"""Only the host's edited files can explain a loss."""
+
+
+@dataclass
+class States:
+    """The states of one boot of a machine. Both methods raise ``DriverError``."""
+
+    reader: StateReader
+    reads_modules: bool = True
+    _with_modules: HostState | None = None
+
+    def read_baseline(self) -> HostState:
+        """Read a host twice, and mark what varies by itself."""
+        return self._add_modules(self.reader.read_baseline())
+
+    def read(self, baseline: HostState, *, last: bool = False) -> HostState:
+        """Read a twin. The ``last`` read repeats the requests that it has refused."""
+        return self._add_modules(self.reader.read(baseline, last=last))
+
+    def _add_modules(self, state: HostState) -> HostState:
+        if not self.reads_modules:
+            return state
+        if self._with_modules is None or not self._with_modules.modules.known:
+            reader = StateReader(self.reader.runner, self.reader.host, parts=("modules",))
+            self._with_modules = reader.read()
+        return state.model_copy(update={"modules": self._with_modules.modules})

@@ -1,0 +1,386 @@
+"""The ``drill`` fixture's API: inject a fault around a block and declare what must recover.
+
+    with drill.fault(reboot("pve1")):
+        drill.recovers(guests_boot("pve1"), names_resolve())
+
+Follow-up faults are injected after the first, each as soon as the services that it needs respond
+again. ``blackstart.drills.engine.run`` implements the phases.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
+from blackstart.drills.engine.ending import (
+    Block,
+    Blocks,
+    DrillFailed,
+    DrillUnproven,
+    raise_unless_passed,
+)
+from blackstart.drills.engine.forecasting import Forecaster
+from blackstart.drills.engine.last_reads import LastReads
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.preflight import Admission, with_present_placement
+from blackstart.drills.engine.progress import with_progress_marks
+from blackstart.drills.engine.run import Run
+from blackstart.drills.engine.scenario_lint import (
+    LATE,
+    NESTED,
+    BlockLinter,
+    condition_error,
+    find_fault_block_at,
+    invariant_argument_errors,
+    seconds_error,
+    wrong_faults,
+)
+from blackstart.drills.engine.source import Place
+from blackstart.drills.engine.strength import BlockHolds
+from blackstart.drills.faults.base import Fault, FaultPlan, adapt_to_target
+from blackstart.drills.invariants.base import Invariant
+from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.rows import explain_nothing_to_judge, hosts_in_row
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.lease import hold_site_lock
+from blackstart.drills.safety.open_faults import unregister_closed_drills
+from blackstart.drills.safety.terms import DrillObserver, Note, NoteKind, Terms, unused_path
+from blackstart.drivers.base import CommandRunner, Site
+from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
+from blackstart.model.facts import SiteFacts
+from blackstart.model.inventory import Inventory
+from blackstart.observe.suites.model import Suite
+
+__all__ = ["Drill", "DrillFailed", "DrillUnproven"]
+EARLY = "call drill.{} inside the `with drill.fault(...)` block"
+NOT_ASSERTED = (
+    "the scenario's block ended at a failed assertion; a plan injects no fault, so only a real "
+    "run can judge it"
+)
+
+
+@dataclass
+class Drill:
+    """Runs a fault around a ``with`` block and checks the declared invariants afterwards."""
+
+    site: Site
+    """The site's drivers. ``site.facts()`` reads the current state, and ``site.runner.run(host,
+    command, timeout_s=10)`` runs a command on a host.
+    """
+    options: Terms
+    """The options of this run, such as ``budget_s`` and the drill's ``directory``."""
+    observer: DrillObserver
+    _invariants: list[Invariant] = field(default_factory=list)
+    _run: Run | None = None
+    _runner: CommandRunner | None = None
+    _before: SiteFacts | None = None
+    _started: bool = False
+    blocks: Blocks = field(default_factory=Blocks)
+    _forecaster: Forecaster | None = None
+    _suites: tuple[Suite, ...] = ()
+    _last_reads: LastReads = field(default_factory=LastReads)
+    _assertion_errors: tuple[type[BaseException], ...] = (AssertionError,)
+    _foreseen: tuple[Invariant, ...] = ()
+    """All invariants of the running block, if they are known before its fault."""
+
+    @property
+    def begun(self) -> bool:
+        """Whether the scenario has started a drill; a loop over zero targets starts none."""
+        return self._started
+
+    @property
+    def inventory(self) -> Inventory:
+        """The site's inventory."""
+        return self.site.inventory
+
+    @property
+    def runner(self) -> CommandRunner:
+        """A command runner like ``site.runner``, for use inside the ``fault`` block.
+
+        There each command counts as progress, which keeps the dead-man timer from mistaking a long
+        command for a hung drill.
+        """
+        return self._runner if self._run is not None and self._runner else self.site.runner
+
+    def recovers(self, *invariants: Invariant) -> None:
+        """Declare invariants to check after recovery. Call this inside the ``fault`` block.
+
+        Raises ``ScenarioError`` if an argument is not an invariant.
+        """
+        with self._recording_errors():
+            if self.blocks.have_all_ended:
+                raise scenario_error(LATE.format("recovers"))
+            wrong = list(invariant_argument_errors(invariants, self.inventory))
+            if wrong:
+                raise scenario_error("; ".join(wrong))
+        for item in invariants:
+            if not any(_is_same_invariant(item, other) for other in self._invariants):
+                self._invariants.append(item)
+        if self.blocks.running_block is not None:
+            self.blocks.running_block.reached.append(sys._getframe(1).f_lineno)
+
+    def hold(self, seconds: float) -> None:
+        """Keep the fault active for ``seconds``. Call this inside the ``fault`` block.
+
+        Raises ``DrillAborted`` if the drill must end early.
+        """
+        with self._recording_errors():
+            run = self._require_open_block("hold", seconds_error(seconds))
+            if run is not None:
+                run.hold(seconds)
+
+    def hold_until(self, condition: Callable[[], bool], seconds: float) -> None:
+        """Keep the fault active until ``condition()`` is true, for at most ``seconds``. Call this
+        inside the ``fault`` block.
+
+        Raises ``DrillAborted`` if the drill must end early. The condition's exceptions propagate.
+        """
+        with self._recording_errors():
+            run = self._require_open_block(
+                "hold_until", condition_error(condition) or seconds_error(seconds)
+            )
+            if run is not None:
+                run.hold_until(condition, seconds)
+
+    def note(self, text: str, /, **data: object) -> None:
+        """Write a message to the drill's log and journal, with plain values as keywords:
+        ``drill.note("queue drained", jobs=3)``. Call this inside the ``fault`` block.
+        """
+        with self._recording_errors():
+            run = self._require_open_block("note", "")
+            if run is not None:
+                run.note(text, data)
+
+    @property
+    def before(self) -> SiteFacts:
+        """The site's state before the fault; available once the ``fault`` block has started."""
+        if self._before is None:
+            raise scenario_error(
+                "drill.before is not available until the `with drill.fault(...)` block starts"
+            )
+        return self._before
+
+    def _require_open_block(self, method: str, wrong: str) -> Run | None:
+        """Check that ``method`` is called inside the ``fault`` block, and return the active run.
+
+        Returns ``None`` if the drill is only being planned. Raises ``ScenarioError`` outside the
+        block, or if ``wrong``, the error message about the call's arguments, is not empty.
+        """
+        if self.blocks.running_block is None:
+            raise scenario_error((LATE if self.blocks.have_all_ended else EARLY).format(method))
+        if wrong:
+            raise scenario_error(f"drill.{method}: {wrong}")
+        return self._run
+
+    @contextmanager
+    def _recording_errors(self) -> Iterator[None]:
+        """Record errors that must fail the drill even if the scenario catches them."""
+        try:
+            yield
+        except (ScenarioError, DrillAborted, KeyboardInterrupt) as error:
+            self.blocks.wrong = self.blocks.wrong or error
+            raise
+
+    def fault(self, fault: Fault, *then: Fault) -> AbstractContextManager[FaultPlan]:
+        """Run a whole drill around a ``with`` block; the fault is active inside the block.
+
+        The ``then`` faults are injected before the block starts, and must end by themselves. Raises
+        ``ScenarioError`` or ``Refusal`` before anything is changed, and ``DrillFailed`` or
+        ``DrillUnproven`` after the rollback.
+        """
+        with self._recording_errors():
+            if self.blocks.running_block is not None:
+                raise scenario_error(NESTED)
+        caller = sys._getframe(1)
+        place = Place(caller.f_code, caller.f_lineno, {**caller.f_globals, **caller.f_locals})
+        block = Block(str(place))
+        self.blocks.all.append(block)
+        block.around = self._run_block(block, place, (fault, *then))
+        return block.around
+
+    @contextmanager
+    def _run_block(
+        self, block: Block, place: Place, faults: tuple[Fault, ...]
+    ) -> Iterator[FaultPlan]:
+        """Lint and run one drill, and record in ``block`` how it ended."""
+        try:
+            holds = self._lint_block(block, place, faults)
+            block.state = "open"
+            with self._run_phases(block, faults, holds) as plan:
+                yield plan
+        except BaseException as error:
+            # A scenario may catch errors that arise because its fault was only planned.
+            if not self.options.plan_only or isinstance(error, BlackstartError):
+                block.ended_by = error
+            raise
+        finally:
+            block.state, self._run, self.blocks.wrong = "over", None, None
+            self._invariants, self._foreseen = [], ()
+
+    def _lint_block(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> BlockHolds:
+        """Lint the block's source before injecting, and return how long it holds the fault.
+
+        Raises ``ScenarioError`` or ``Refusal``.
+        """
+        wrong = [f"{block.at}: {said}" for said in wrong_faults(faults, self.inventory)]
+        written = find_fault_block_at(place)
+        foresight = None
+        if written is not None:
+            foresight = BlockLinter(place, written, self, type(self), self.inventory)
+            wrong += foresight.mistakes(promised=bool(self._invariants))
+            block.certain = foresight.certain
+        if wrong:
+            raise ScenarioError(wrong)
+        if foresight is not None and foresight.complete:
+            self._foreseen = (*self._invariants, *foresight.invariants)
+            self._require_targets(block, self._foreseen, faults[0])
+        if foresight is None:
+            return BlockHolds()
+        certain = [max(seconds, 0.0) for seconds in foresight.holds_s if seconds is not None]
+        has_length = foresight.complete or bool(certain) or self.options.duration is not None
+        is_open = not has_length or len(faults) > 1 or None in foresight.holds_s
+        if math.inf in certain:  # until the drill is halted
+            return BlockHolds()
+        return BlockHolds(float(sum(certain)), is_open)
+
+    def _require_targets(
+        self,
+        block: Block,
+        invariants: Sequence[Invariant],
+        fault: Fault,
+        baselines: Mapping[str, HostRecord] | None = None,
+    ) -> None:
+        """Raise ``Refusal`` if none of the invariants has a target on this site.
+
+        Until the ``baselines`` are read, any host may have undeclared targets.
+        """
+        hosts = self.site.state_readers or ()
+        if baselines is None and any(hosts_in_row(item, hosts) for item in invariants):
+            return
+        reason = explain_nothing_to_judge(invariants, self.inventory, fault.target, baselines or {})
+        if reason:
+            raise Refusal([f"{block.at}: {reason}"])
+
+    @contextmanager
+    def _run_phases(
+        self, block: Block, faults: tuple[Fault, ...], holds: BlockHolds
+    ) -> Iterator[FaultPlan]:
+        """Lock the site and run the phases of one drill, yielding while the fault is active."""
+        name, clock, is_twin = self.site.qualified_name, self.site.clock, self.site.twin
+        with ExitStack() as stack:
+            leases = self.options.leases
+            stop = "press Ctrl-C in its terminal" if is_twin else ""
+            stack.enter_context(
+                hold_site_lock(name, self.options.scenario, clock, leases, stop=stop)
+            )
+            stack.callback(unregister_closed_drills, leases, name, self.site.made_at)
+            if self._started:  # each further drill of a test gets its own directory
+                self.options = replace(self.options, directory=unused_path(self.options.directory))
+            journal = Journal(self.options.directory, clock)
+            log = DrillLog(journal, self.observer, self.options.directory, twin=is_twin)
+            stack.callback(log.end)
+            own = InterruptibleClock(clock)
+            self.site = with_present_placement(self.site)
+            site, self._started = with_progress_marks(self.site, own), True
+            forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
+            faults = tuple(adapt_to_target(fault, site) for fault in faults)
+            admission = Admission(
+                site,
+                self.options,
+                faults,
+                log,
+                forecaster,
+                self._suites,
+                holds,
+                self._last_reads.take(),
+                partial(self._require_targets, block, self._foreseen, faults[0]),
+            )
+            if self.options.plan_only:
+                plan, self._before = admission.plan()
+                with self._tolerating_failed_assertions():
+                    yield plan
+                self.blocks.reraise_swallowed_error()
+                self._require_targets(block, self._invariants, faults[0])
+                return
+            admitted = admission.admit(own)
+            plan, self._before = admitted.plan, admitted.before
+            run = self._run = Run(site, self.options, own, admitted, log)
+            self._runner = site.runner
+            stack.callback(run.end)
+            stopped: BaseException | None = None
+            try:
+                run.inject()
+                yield plan
+                self.blocks.reraise_swallowed_error()
+                block.require_recovers_reached()
+                run.hold_for_duration()
+                run.check_fault_still_active()
+            except BaseException as error:  # Ctrl-C too
+                stopped = error
+            stopped = self._roll_back(run, log, stopped)
+            try:
+                if stopped is not None and not isinstance(stopped, Exception):
+                    raise stopped
+                run.await_recovery_and_judge(tuple(self._invariants), self._last_reads)
+            # the fault is closed, but the journal needs its last entry
+            except BaseException as error:
+                if error is not stopped:
+                    run.record_error(error)
+                run.close()
+                raise
+        raise_unless_passed(tuple(log.verdicts))
+
+    @contextmanager
+    def _tolerating_failed_assertions(self) -> Iterator[None]:
+        """End a planned block at a failed assertion, which may depend on the fault."""
+        try:
+            yield
+        except self._assertion_errors:
+            self.observer.note(Note(NOT_ASSERTED, NoteKind.NOTICE))
+
+    def _roll_back(
+        self, run: Run, log: DrillLog, stopped: BaseException | None
+    ) -> BaseException | None:
+        """Revert the faults, and return the error that stopped the drill, if any.
+
+        The first interrupt only prints a notice, and the rollback continues. A second interrupt is
+        raised, and leaves the fault active. After an unexpected exception the rollback is tried
+        once more, and a further exception is raised.
+        """
+        answered = False
+        if stopped is not None:
+            run.record_error(stopped)
+        while True:
+            try:
+                if stopped is not None and not isinstance(stopped, Exception):
+                    log.note(
+                        "interrupted: reverting the fault first; interrupt again to exit without "
+                        "reverting"
+                    )
+                    answered = True
+                run.roll_back()
+            except BaseException as error:
+                if answered:
+                    run.report_forced_exit()
+                    run.close()
+                    raise
+                run.record_error(error)
+                stopped, answered = error, isinstance(error, Exception)
+            else:
+                return stopped
+
+
+def _is_same_invariant(one: Invariant, two: Invariant) -> bool:
+    """Return whether two invariants are duplicates.
+
+    Unhashable invariants may change later, so they are compared by identity only.
+    """
+    try:
+        return one is two or (hash(one) == hash(two) and one == two)
+    except TypeError:
+        return False

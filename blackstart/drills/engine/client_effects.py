@@ -1,0 +1,64 @@
+"""Add to a drill's plans what their faults do to the clients of a DHCP or file server."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from blackstart.drills.engine.lease_watch import stops_dhcp
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.safety.guards.open_writes import COMBINED
+from blackstart.drills.safety.terms import Terms
+from blackstart.drivers.base import Site
+from blackstart.model.dhcp_clients import LEASE_CLIENTS, hosts_losing_leases
+from blackstart.model.fault_table import kind_of
+from blackstart.model.quantities import format_duration
+from blackstart.model.stalls import client_stall_s
+from blackstart.observe.collect.dhcp_clients import read_addresses
+
+
+def with_client_effects(site: Site, terms: Terms, plans: Sequence[FaultPlan]) -> list[FaultPlan]:
+    """Return the plans with their clients. The first plan must have its strength."""
+    strength, is_combined = plans[0].strength, len(plans) > 1
+    # Only the drill's budget limits a wait for a condition, or for another fault.
+    held_s = strength.duration_s + (terms.budget_s if strength.open_ended or is_combined else 0.0)
+
+    def complete(plan: FaultPlan) -> FaultPlan:
+        stall_s = client_stall_s(plan.fault, held_s)
+        if stops_dhcp(site.inventory, plan):
+            return _with_lease_clients(site, plan, stall_s)
+        if kind_of(plan.fault).interrupts_shares is None:
+            return plan
+        if is_combined:
+            return replace(plan, parameters={**plan.parameters, COMBINED: True})
+        if strength.open_ended or not terms.plan_only:
+            return plan
+        length = format_duration(stall_s)
+        return _with_notice(
+            plan, f"with confirmations and retries, clients stall for about {length}"
+        )
+
+    return [complete(plan) for plan in plans]
+
+
+def _with_lease_clients(site: Site, plan: FaultPlan, outage_s: float) -> FaultPlan:
+    server = site.facts().dhcp.get(plan.target)
+    readings = read_addresses(site)
+    if own := readings.get(plan.target):  # a lease of the server's own host is usually a router's
+        served = (nic for nic in own.addresses if server and server.assigns(nic.address))
+        readings[plan.target] = replace(own, addresses=tuple(served))
+    clients = hosts_losing_leases(site.inventory, server, readings, outage_s)
+    if clients is None:
+        return plan
+    plan = replace(
+        plan,
+        blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))),
+        parameters={**plan.parameters, LEASE_CLIENTS: clients},
+    )
+    notice = f"DHCP clients that may lose their addresses until the undo: {', '.join(clients)}"
+    return _with_notice(plan, notice) if clients else plan
+
+
+def _with_notice(plan: FaultPlan, notice: str) -> FaultPlan:
+    notices = [*plan.parameters.get("notices", ()), notice]
+    return replace(plan, parameters={**plan.parameters, "notices": notices})

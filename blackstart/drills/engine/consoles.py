@@ -1,0 +1,161 @@
+"""Record the serial consoles of the machines that a drill reboots, and detect stuck boots.
+
+A machine that ends up in an emergency shell, at a boot loader prompt or in a panic never responds
+again. Its console shows that within a minute, which saves waiting for every budget to expire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from blackstart.drills.engine.clock import DrillAborted
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drivers.base import Clock, ConsoleRecording, Site
+from blackstart.errors import DriverError, describe_error
+from blackstart.model.reasons import Reason
+from blackstart.model.stopped_boot import (
+    find_boot_stop_line,
+    find_waiting_console_line,
+    waits_for_login,
+)
+from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_log_line, mask_output
+
+LOOK_S = 5.0
+STOPPED_S = paced(30.0)
+"""Seconds for which a console must show a fatal line before the boot counts as stuck."""
+ANSWER_S = paced(5.0)
+QUOTE_S = 60.0
+"""Minimum seconds between console lines quoted in the progress output."""
+LONG_S = paced(180.0)
+"""Seconds after which any console line is quoted, not only those that report a wait."""
+
+
+@dataclass
+class _MachineConsole:
+    recording: ConsoleRecording
+    before: int | None = None
+    """Length of the output left from an earlier boot, which some BMCs replay."""
+
+    quoted: int = 0
+    """Offset up to which the console output has already been quoted."""
+    quoted_at: float = 0.0
+
+    line: str = ""
+    since: float = 0.0
+    told: bool = False
+    restarted: bool = False
+
+
+@dataclass
+class Consoles:
+    """Records serial consoles from injection until the drill ends.
+
+    ``clock`` must be the underlying clock, which never raises ``DrillAborted``.
+    """
+
+    site: Site
+    log: DrillLog
+    clock: Clock
+    _machines: dict[str, _MachineConsole] = field(default_factory=dict)
+    _began_at: float = 0.0
+    _polled_at: float = 0.0
+
+    def start_recording(self, hosts: Iterable[str]) -> None:
+        """Start recording the console of each of these hosts that has one."""
+        for host in dict.fromkeys(hosts):
+            recording = self.site.record_console(host)
+            if recording is not None:
+                self._machines[host] = _MachineConsole(recording)
+        self._began_at = self._polled_at = self.clock.monotonic()
+
+    def abort_if_boot_stuck(self) -> DrillAborted | None:
+        """Return an error that aborts and fails the drill if a machine is stuck in boot."""
+        for host, machine in self._find_stuck_boots():
+            machine.told = True
+            return DrillAborted(
+                Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine), harm=True
+            )
+        return None
+
+    def power_cycle_stuck_machines(self) -> None:
+        """Power-cycle each machine whose boot is stuck, at most once.
+
+        This is called during the rollback, when whatever the boot was missing may be available
+        again.
+        """
+        for host, machine in self._find_stuck_boots():
+            machine.restarted = True
+            if not machine.told:
+                self.log.record_failure(
+                    Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine)
+                )
+            said = "its boot was stuck, so it was power-cycled"
+            try:
+                self.site.power.power_cycle(host)
+            except Exception as error:  # even a bug must not stop the revert
+                said = (
+                    "its boot is stuck and power-cycling it failed; switch it off and on by "
+                    f"hand: {describe_error(error)}"
+                )
+            self.log.write("boot.stopped", host=host, line=machine.line, then=said)
+            self.log.note(f"{host}: {said}")
+
+    def _find_stuck_boots(self) -> list[tuple[str, _MachineConsole]]:
+        """Return the machines that are stuck in boot, refuse logins and were not restarted yet."""
+        now = self.clock.monotonic()
+        if not self._machines or now - self._polled_at < LOOK_S:
+            return []
+        self._polled_at = now
+        for host, machine in self._machines.items():
+            shown = machine.recording.shown()
+            if machine.before is None:
+                machine.before = machine.quoted = len(shown)
+                machine.quoted_at = now
+            if now - machine.quoted_at >= QUOTE_S:
+                self._show_console_line(host, machine, shown, now)
+            line = mask_log_line(find_boot_stop_line(shown[machine.before :]))
+            if line != machine.line:
+                machine.line, machine.since = line, now
+        return [
+            (host, machine)
+            for host, machine in self._machines.items()
+            if machine.line
+            and not machine.restarted
+            and now - machine.since >= STOPPED_S
+            and not self._accepts_login(host)
+        ]
+
+    def _show_console_line(
+        self, host: str, machine: _MachineConsole, shown: str, now: float
+    ) -> None:
+        """Show a recent console line of a machine that is slow to boot."""
+        new = shown[machine.quoted :].strip()
+        line = find_waiting_console_line(new)
+        if new and not line and now - self._began_at >= LONG_S and not waits_for_login(new):
+            line = new.splitlines()[-1]
+        machine.quoted_at = now
+        if line:
+            machine.quoted = len(shown)
+            quoted = mask_log_line(" ".join(line.split()))[:160]
+            self.log.note(Note(f"console of {host}: {quoted!r}", NoteKind.WAITING))
+
+    def _accepts_login(self, host: str) -> bool:
+        """Return whether a new ssh login works; an old connection can outlive a failed boot."""
+        self.site.runner.forget(host)
+        try:
+            return self.site.runner.run(host, "true", timeout_s=ANSWER_S).ok
+        except DriverError:
+            return False
+
+    def stop_and_save_logs(self) -> None:
+        """Stop recording, and save each console log in the drill's directory."""
+        while self._machines:
+            host, machine = self._machines.popitem()
+            self.log.save(f"console-{host}.log", mask_output(machine.recording.end()))
+
+
+def _stuck_boot_message(host: str, machine: _MachineConsole) -> str:
+    return f"{host} is stuck during boot; its console shows: {machine.line!r}"

@@ -1,0 +1,181 @@
+"""Follow-up faults, such as every guest renewing its lease after a restart of MAAS.
+
+They are planned and checked by the guards together with the first fault, before anything is
+changed. Each is injected once the services that it needs respond again. Only a fault that ends by
+itself may follow, so that a crash of blackstart leaves nothing to undo.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.faults.base import PLAN, Fault, FaultPlan, Proof, Reversibility
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drivers.base import Clock, ProbeSession, Site
+from blackstart.drivers.time import wait_for
+from blackstart.errors import UsageError
+from blackstart.model.fault_table import kind_of
+from blackstart.model.reasons import Reason
+from blackstart.model.subjects import subjects_of
+from blackstart.pace import paced
+
+STEADY_S = 3.0
+"""Seconds of uninterrupted successful probes after which a required server counts as up."""
+NOTICED_S = paced(10.0)
+"""Seconds that a probe needs to notice an outage. DHCP is probed every 5 s with a 3 s timeout, and
+counts as healthy until then.
+"""
+
+
+@dataclass
+class FollowUpFaults:
+    """Injects the additional faults of a drill (``then=``), and confirms that they ended.
+
+    ``site`` must use the drill's interruptible clock.
+    """
+
+    site: Site
+    log: DrillLog
+    planned: Sequence[tuple[Fault, FaultPlan]]
+    _begun: list[tuple[Fault, FaultPlan]] = field(default_factory=list)
+    _injected: set[str] = field(default_factory=set)
+    _ineffective: dict[str, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        for fault, plan in self.planned:
+            if plan.reversibility is not Reversibility.SELF_HEALING or plan.undo:
+                raise UsageError(
+                    f"{fault.name} cannot be a follow-up fault (one injected after the "
+                    "first): a follow-up fault must need no undo"
+                )
+
+    @property
+    def blast_radius(self) -> tuple[str, ...]:
+        """Everything that the follow-up faults are expected to take down."""
+        return tuple(name for _, plan in self.planned for name in plan.blast_radius)
+
+    @property
+    def rebooted_nodes(self) -> frozenset[str]:
+        """The nodes that the injected follow-up faults have rebooted."""
+        plans = (plan for _, plan in self.planned if plan.target in self._injected)
+        return frozenset(
+            node for plan in plans if kind_of(plan.fault).reboots for node in plan.nodes_down
+        )
+
+    @property
+    def dhcp_clients(self) -> dict[str, str]:
+        """The unit that each host may have to restart in order to renew its lease."""
+        renewals = (plan for _, plan in self.planned if plan.fault == "lease-renewal")
+        return {plan.target: plan.parameters.get("unit", "") for plan in renewals}
+
+    def inject(self, probes: ProbeSession, active_at: float) -> None:
+        """Inject each follow-up fault once the services that it needs have recovered.
+
+        Then confirm that the faults took effect. A fault whose services do not recover in time is
+        skipped. That is not reported as a failure here, because each service has its own invariant.
+        The first fault had taken effect by ``active_at``. Raises ``DriverError`` if a command is
+        rejected.
+        """
+        waiting = RequiredServices(self.site, probes)
+        if any(plan.waits_for_subjects for _, plan in self.planned):
+            self.site.clock.sleep(max(active_at + NOTICED_S - self.site.clock.monotonic(), 0.0))
+        for fault, plan in self.planned:
+            missing = waiting.format_unrecovered(plan.waits_for_subjects)
+            if missing:
+                self._ineffective[plan.target] = (
+                    f"the follow-up fault {fault.name} was not injected, because {missing} did "
+                    "not recover"
+                )
+                self.log.note(f"{plan.target}: {self._ineffective[plan.target]}")
+                continue
+            self._inject_one(fault, plan)
+        for fault, plan in self._begun:
+            proof = fault.prove_active(self.site, plan)
+            step = "fault.active" if proof.holds else "fault.inactive"
+            named = {"fault": plan.fault, "target": plan.target}
+            self.log.write(step, **named, proof=proof.detail)
+            self.log.note(proof.detail)
+            if not proof.holds:
+                self._ineffective[plan.target] = f"the fault had no effect: {proof.detail}"
+
+    def _inject_one(self, fault: Fault, plan: FaultPlan) -> None:
+        named = {"fault": plan.fault, "target": plan.target}
+        self.log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
+        self._begun.append((fault, plan))
+        self.log.write("fault.injecting", **named)
+        self._injected.add(plan.target)
+        fault.inject(self.site, plan)
+        self.log.write("fault.injected", **named)
+
+    def roll_back(self, rollback: Rollback) -> None:
+        """Confirm that each fault has ended and close it, in reverse order.
+
+        A failure does not stop the others. If interrupted, a second call continues with the rest.
+        """
+        while self._begun:
+            fault, plan = self._begun[-1]
+            try:
+                proof = self._close_fault(rollback, fault, plan)
+            except Exception as error:  # the first fault must still be reverted
+                proof = Proof(False, f"{type(error).__name__}: {error}")
+            if not proof.holds:
+                reason = (
+                    "the revert could not be confirmed, so the fault stays open in the "
+                    f"drill journal: {proof.detail}"
+                )
+                self.log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
+            self._begun.pop()
+
+    def _close_fault(self, rollback: Rollback, fault: Fault, plan: FaultPlan) -> Proof:
+        if plan.target in self._injected:
+            return rollback.revert(plan, fault)
+        return rollback.disarm_and_close(plan, "untouched")
+
+    def judge_ineffective_faults(self) -> None:
+        """Record an unproven judgement for each follow-up fault that was skipped or had no effect.
+
+        This comes after the invariants, because the first fault may be the cause: dhcpd ignores the
+        renewal of an address that it no longer knows.
+        """
+        for target, reason in self._ineffective.items():
+            self.log.record_unproven(Reason.NO_EFFECT, target, reason)
+
+
+@dataclass
+class RequiredServices:
+    """Waits for the services that follow-up faults need to recover.
+
+    Each service is awaited only once, and for no longer than its recovery budget.
+    """
+
+    site: Site
+    probes: ProbeSession
+    _known: dict[str, bool] = field(default_factory=dict)
+
+    def format_unrecovered(self, needs: Sequence[str]) -> str:
+        """Return the comma-separated names that did not recover, or an empty string."""
+        return ", ".join(name for name in needs if not self._has_recovered(name))
+
+    def _has_recovered(self, name: str) -> bool:
+        if name not in self._known:
+            budgets = {item.name: item.budget_s for item in subjects_of(self.site.inventory)}
+            self._known[name] = wait_until_steady(self.site.clock, self.probes, name, budgets[name])
+        return self._known[name]
+
+
+def wait_until_steady(clock: Clock, probes: ProbeSession, name: str, bound_s: float) -> bool:
+    """Wait up to ``bound_s`` seconds for the target ``name`` to respond for 3 s in a row.
+
+    Returns whether it did; ``False`` if no probe watches it.
+    """
+    if name not in probes.subjects():
+        return False
+
+    def poll_is_steady() -> bool | None:
+        held = probes.held(name)
+        return True if held is not None and held >= STEADY_S else None
+
+    return wait_for(clock, poll_is_steady, bound_s=bound_s) is not None

@@ -1,0 +1,306 @@
+"""Read each host's state before a fault, and wait for it to come back afterwards."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import cached_property, partial
+from typing import TypeVar
+from urllib.parse import quote
+
+from blackstart.drills.engine.failover import FailoverWatch
+from blackstart.drills.engine.fault_windows import TimedFault, clock_offset
+from blackstart.drills.engine.last_reads import RECENT_S, LastReads, RecoveredHost
+from blackstart.drills.engine.lockouts import read_lockout_risks
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.service_timer import ServiceTimer
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.invariants.came_back import HostRecord, judge_damage, judge_unreadable
+from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drivers.base import ProbeSession, Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.model.cluster import Cluster
+from blackstart.model.finding import Finding
+from blackstart.model.fixes import append_fix
+from blackstart.model.subjects import AT_ONCE
+from blackstart.model.sudo import for_login_of
+from blackstart.model.verdict import Judgement
+from blackstart.observe.hoststate.assessment import Assessment, assess
+from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
+from blackstart.observe.hoststate.cluster_states import states_by_machine, survey_clusters
+from blackstart.observe.hoststate.diagnosis import failed_checks_of
+from blackstart.observe.hoststate.kubernetes.views import describe_unread_pods
+from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.machines import site_peers
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import PAUSE_S, READ_S, StateReader
+from blackstart.observe.hoststate.recovery import Policy, Read
+from blackstart.observe.hoststate.startup.lost_races import read_lost_races
+from blackstart.observe.hoststate.waiting import HostWait, TimedState
+from blackstart.runtime.redaction import mask, without_secrets
+
+FORMAT = 4
+"""Formats 1 to 3 lack some fields of the states, which all have defaults."""
+FILE = "host-states.json"
+T = TypeVar("T")
+
+
+@dataclass
+class HostStates:
+    """The states of a site's hosts during one drill."""
+
+    site: Site
+    log: DrillLog
+    known_failures: Sequence[Finding] = ()
+    """The findings that were open before the drill, and may explain its losses."""
+    recovered: dict[str, RecoveredHost] = field(default_factory=dict)
+    """The hosts that came back without a loss, for the next drill."""
+    has_waited: bool = False
+    """Whether any host was not back yet in its first read after the fault."""
+    _records: dict[str, HostRecord] = field(default_factory=dict)
+    _offsets: dict[str, float | None] = field(default_factory=dict)
+    _fault: TimedFault | None = None
+
+    @cached_property
+    def timer(self) -> ServiceTimer:
+        """Return the reads from which the outages of the services are computed."""
+        return ServiceTimer(self.site)
+
+    @property
+    def _readers(self) -> Mapping[str, StateReader]:
+        return {**(self.site.state_readers or {}), **(self.site.guest_readers or {})}
+
+    def read_baselines(self, previous: LastReads | None = None) -> None:
+        """Read each host twice. A host that does not answer is recorded with its error."""
+        if not self._readers:
+            return
+        self.log.note(Note("reading what each host runs, answers and keeps", NoteKind.WAITING))
+        steady, continued = self._reuse_last_reads(previous or LastReads())
+        known = continued | steady
+        first = known | self._each(
+            {name: reader.read for name, reader in self._readers.items() if name not in known}
+        )
+        if first.keys() - steady.keys():
+            self.site.clock.sleep(PAUSE_S)
+        second = steady | self._each(
+            {
+                name: partial(self._read_baseline, name, state)
+                for name, state in first.items()
+                if isinstance(state, HostState) and name not in steady
+            }
+        )
+        nodes = self.site.inventory.nodes
+        states = {name: state for name, state in second.items() if isinstance(state, HostState)}
+        if self.site.cluster_views is not None:
+            states = survey_clusters(self.site.cluster_views, states).states
+        for text in describe_unread_pods(self.site.inventory, states):
+            self.log.note(Note(text, NoteKind.NOTICE))
+        peers = site_peers(self.site.inventory, states)
+        for name in self._readers:
+            state = states.get(name) or second.get(name, first[name])
+            if isinstance(state, HostState):
+                checks = failed_checks_of(name, self.known_failures)
+                state = state.model_copy(update={"failed_checks": checks})
+                runner = self._readers[name].runner
+                risks = read_lockout_risks(runner, name, state) if name in nodes else ()
+                self._records[name] = HostRecord(state, lockout_risks=risks, peers=peers)
+            else:
+                is_optional = name in (self.site.guest_readers or {})
+                self._records[name] = HostRecord(None, error=str(state), is_optional=is_optional)
+        self._save()
+
+    def _reuse_last_reads(
+        self, previous: LastReads
+    ) -> tuple[dict[str, HostState], dict[str, HostState]]:
+        """Return the baselines that need no further read, and the states that count as a first.
+
+        The previous drill's last read is renewed as the baseline if possible. Otherwise it is the
+        first of two reads. It must excuse nothing, so two new reads decide unless they agree.
+        """
+        clock = self.site.clock
+        recent = {
+            name: host
+            for name, host in previous.hosts.items()
+            if name in self._readers and clock.monotonic() - host.read.at <= RECENT_S
+        }
+        renewed = {}
+        for name, (baseline, read) in recent.items() if previous.is_current else ():
+            if (state := renew_baseline(baseline, read.state)) is not None:
+                renewed[name] = state
+                self._note_timing(name, read)
+        last_reads = {name: host.read for name, host in recent.items() if name not in renewed}
+        if last_reads:
+            latest_at = max(read.at for read in last_reads.values())
+            clock.sleep(max(latest_at + PAUSE_S - clock.monotonic(), 0.0))
+        results = self._each(
+            {
+                name: partial(self._read_baseline, name, read.state)
+                for name, read in last_reads.items()
+            }
+        )
+        states = {name: state for name, state in results.items() if isinstance(state, HostState)}
+        return renewed | {name: state for name, state in states.items() if is_steady(state)}, states
+
+    def _read_baseline(self, name: str, first: HostState) -> HostState:
+        began = self.site.clock.monotonic()
+        state = self._readers[name].read_baseline(first)
+        self._note_timing(name, TimedState(began, state, self.site.clock.monotonic()))
+        return state
+
+    def _note_timing(self, name: str, read: TimedState) -> None:
+        self.timer.read_s[name] = read.at - read.began
+        self._offsets[name] = clock_offset(read)
+
+    def record_fault(self, plan: FaultPlan, began_at: float) -> None:
+        """Record the fault that has just ended, so that comparisons can relate losses to it."""
+        self._fault = TimedFault(plan, began_at, self.site.clock.monotonic())
+        for name in self._records:
+            self._update_window(name)
+
+    def _update_window(self, name: str) -> None:
+        offset = self._offsets.get(name)
+        if self._fault is not None and offset is not None:
+            states = {
+                host: record.before for host, record in self._records.items() if record.before
+            }
+            window = self._fault.window(name, offset, self.site.inventory, states)
+            self._records[name] = replace(self._records[name], fault=window)
+
+    def read_during_hold(self, targets: Collection[str]) -> None:
+        """Read the fault's targets while the probes complete their hold time.
+
+        Without these reads, a service that begins to answer during that time would seem to have
+        answered since its start.
+        """
+        waits = self._begin_waits({})
+        self.timer.read_early({name: wait for name, wait in waits.items() if name in targets})
+
+    def wait_until_back(
+        self, deadlines: Mapping[str, float], report: Callable[[str], None]
+    ) -> None:
+        """Read each host until it has recovered, or until waiting cannot help any more."""
+        clock = self.site.clock
+        waits = self._begin_waits(deadlines)
+        for name, wait in waits.items():
+            wait.announce = partial(self._announce, name)
+        while due_at := {k: it.step.at for k, it in waits.items() if isinstance(it.step, Read)}:
+            wake_at = max(min(due_at.values()), clock.monotonic())
+            clock.sleep(max(wake_at - clock.monotonic(), 0.0))
+            self._read({name: waits[name] for name, at in due_at.items() if at <= wake_at})
+            if text := "; ".join(filter(None, (wait.describe() for wait in waits.values()))):
+                report(text)
+        self.has_waited = any(sample.problems for wait in waits.values() for sample in wait.samples)
+        for name, wait in waits.items():
+            if isinstance(result := wait.outcome, Assessment):
+                logs = read_logs(wait.reader.runner, name, result.owners, result.before)
+                self._save_logs(name, logs)
+                races = read_lost_races(wait.reader.runner, result.with_logs(logs))
+                self._records[name] = replace(self._records[name], logs=logs, races=races)
+                self.timer.readings[name] += wait.readings
+                if not (result.losses or result.unread or result.tolerated):
+                    last = wait.samples[-1]
+                    read = TimedState(last.began, result.after, last.at)
+                    self.recovered[name] = RecoveredHost(wait.before, read)
+            else:
+                self.timer.readings.pop(name, None)
+        self._save()
+
+    def _announce(self, host: str, text: str, fix: str) -> None:
+        fix = for_login_of(host, self.site.inventory, fix)
+        self.log.note(Note(append_fix(text, fix), NoteKind.NOTICE))
+
+    def _begin_waits(self, deadlines: Mapping[str, float]) -> dict[str, HostWait]:
+        inventory, clock = self.site.inventory, self.site.clock
+        today = datetime.fromtimestamp(clock.wall(), UTC).date()
+
+        def compare(name: str, before: HostState, after: HostState) -> Assessment:
+            rules = self._records[name].rules(inventory, name)
+            return assess(name, before, after, rules, tolerate=inventory.tolerate, today=today)
+
+        return {
+            name: HostWait(
+                self._readers[name],
+                record.before,
+                partial(compare, name, record.before),
+                Policy(deadlines.get(name, 0.0), inventory.hold, inventory.settle),
+                clock.monotonic,
+            )
+            for name, record in self._records.items()
+            if record.before is not None
+        }
+
+    def read_once(self) -> None:
+        """Read each host without waiting for its recovery, after a drill that ended early."""
+        self._read(self._begin_waits({}))
+
+    def judge_damage(self) -> Iterator[Judgement]:
+        """Report the file systems that the last read found damaged."""
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+        for name, record in self._records.items():
+            yield from judge_damage(self.site.inventory, name, record, today)
+
+    def judge_lost_logins(self) -> Iterator[Judgement]:
+        """Explain each login that failed in the last read."""
+        for name, record in self._records.items():
+            if record.before is not None and record.after is None:
+                yield from judge_unreadable(name, record, twin=self.site.twin)[0]
+
+    def watch_failover(self, plan: FaultPlan, hosts: ProbeSession) -> FailoverWatch:
+        """Return the observer of the clusters that the baselines have shown."""
+        views = self.site.cluster_views
+        machines: dict[str, HostState] = {}
+        clusters: list[Cluster] = []
+        for name, record in self._records.items():
+            if views is not None and record.before is not None:
+                machines |= states_by_machine(views.inventory, name, record.before)
+                own = record.before.clusters.value
+                clusters += (it for it in (own.clusters if own else ()) if it not in clusters)
+        names = (*plan.blast_radius, *plan.nodes_down)
+        down = {name.removeprefix("node/").removeprefix("guest/") for name in names}
+        if views is not None:
+            down |= {guest for node in plan.nodes_down for guest in views.inventory.guests_of(node)}
+        down &= {*machines, *self.site.inventory.nodes, *self.site.inventory.guests}
+        return FailoverWatch(
+            self.site, clusters, machines, plan.target, down, plan.stopped_services, hosts
+        )
+
+    @property
+    def records(self) -> Mapping[str, HostRecord]:
+        """Return what was recorded; nothing on a simulated site, which has no host to read."""
+        return self._records
+
+    def _each(self, reads: Mapping[str, Callable[[], T]]) -> dict[str, T | DriverError]:
+        batches = -(-len(reads) // AT_ONCE)
+        return dict(gather(reads, workers=AT_ONCE, timeout_s=2 * READ_S * max(batches, 1)))
+
+    def _read(self, waits: Mapping[str, HostWait]) -> None:
+        for name, reading in self._each({name: wait.read for name, wait in waits.items()}).items():
+            if isinstance(reading, TimedState):
+                self._offsets[name] = clock_offset(reading, self._offsets.get(name))
+                self._update_window(name)
+            wait, record = waits[name], self._records[name]
+            wait.add(reading)
+            if isinstance(wait.outcome, Assessment):
+                self._records[name] = replace(record, after=wait.outcome.after, error="")
+            else:
+                self._records[name] = replace(record, after=None, error=str(wait.outcome))
+
+    def _save_logs(self, host: str, logs: Mapping[str, Sequence[str]]) -> None:
+        sections = ["\n".join((f"== {owner}", *lines)) for owner, lines in logs.items() if lines]
+        if sections:
+            self.log.save(f"services-{quote(host, safe='')}.log", mask("\n\n".join(sections)))
+
+    def _save(self) -> None:
+        hosts = {
+            name: {
+                when: state.model_dump(mode="json", exclude_defaults=True)
+                for when, state in (("before", it.before), ("after", it.after))
+                if state is not None
+            }
+            for name, it in self._records.items()
+        }
+        if hosts:
+            self.log.save(FILE, json.dumps({"format": FORMAT, "hosts": without_secrets(hosts)}))

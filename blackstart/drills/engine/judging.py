@@ -1,0 +1,240 @@
+"""The last phase of a drill: wait for the site to settle, then evaluate every invariant."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+
+from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
+from blackstart.drills.invariants.base import ComparingInvariant, DrillEvidence, Invariant
+from blackstart.drills.invariants.blast_radius import outages_outside_radius
+from blackstart.drills.invariants.came_back import HostRecord, judge_hosts
+from blackstart.drills.invariants.findings import explain_missing_targets
+from blackstart.drills.invariants.never_down import never_all_down
+from blackstart.drills.invariants.no_oom_kills import NobodyKilled
+from blackstart.drills.invariants.nothing_else_changed import (
+    differences_after_drill,
+    is_start_of_guest,
+    nothing_else_changed,
+)
+from blackstart.drills.invariants.rows import (
+    ComparedHost,
+    explain_nothing_to_judge,
+    hosts_in_row,
+    judge_row,
+)
+from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drivers.base import Site
+from blackstart.errors import describe_error
+from blackstart.model.differences import Difference, apply_tolerances, compare
+from blackstart.model.facts import SiteFacts
+from blackstart.model.host_comparison import STEP, HostComparison
+from blackstart.model.quantities import format_duration, format_time_left
+from blackstart.model.reasons import Reason
+from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.virtual_addresses import without_virtual
+
+SETTLE_POLL_S = 2.0
+TELL_S = 30.0
+MOST_TOLD = 6
+
+
+@dataclass
+class _WaitReporter:
+    """Reports what the drill is waiting for, immediately and then every 30 s."""
+
+    site: Site
+    log: DrillLog
+    _reported_at: float | None = None
+
+    def report_waiting_for(self, what: str) -> None:
+        now = self.site.clock.monotonic()
+        if self._reported_at is None or now - self._reported_at >= TELL_S:
+            self._reported_at = now
+            self.log.note(Note(f"still waiting for {what}", NoteKind.WAITING))
+
+
+@dataclass(frozen=True, slots=True)
+class InvariantEvaluator:
+    """Evaluates the invariants of one drill and logs the results."""
+
+    site: Site
+    log: DrillLog
+
+    def wait_for_hosts(self, states: HostStates, deadlines: Mapping[str, float]) -> None:
+        """Wait for the hosts to return to their earlier states, and report what is missing.
+
+        Listening for DHCP offers begins meanwhile. It counts only if every host was already back,
+        because a guest that starts late may run a second DHCP server.
+        """
+        listener, is_valid = self.site.offer_listener, False
+        if listener is not None:
+            listener.start()
+        try:
+            states.wait_until_back(deadlines, _WaitReporter(self.site, self.log).report_waiting_for)
+            is_valid = not states.has_waited
+        finally:
+            if listener is not None and not is_valid:
+                listener.discard()
+
+    def judge_hosts_after_early_end(self, states: HostStates) -> None:
+        """Report damaged file systems and, if the drill has failed anyway, lost logins."""
+        has_failed = any(item.verdict is Verdict.FAIL for item in self.log.verdicts)
+        states.read_once()
+        self.report_judgements(states.judge_damage())
+        if has_failed:
+            self.report_judgements(states.judge_lost_logins())
+
+    def report_judgements(self, judgements: Iterable[Judgement]) -> None:
+        """Record and display judgements that were made elsewhere."""
+        for judgement in judgements:
+            self._report_judgement(judgement)
+
+    def wait_for_settled_facts(
+        self, before: SiteFacts, compared: Collection[str] = (), hosts: Collection[str] = ()
+    ) -> SiteFacts:
+        """Poll the site until values that recover gradually match ``before``; return its facts.
+
+        The wait ends after the inventory's ``settle`` time. It begins by waiting for undeclared
+        guests, which have no probe, unless they were ``compared`` with their hosts. The failed
+        units and the containers of ``hosts`` have been awaited already.
+        """
+        waiting = _WaitReporter(self.site, self.log)
+        wait_for_undeclared(self.site, before, waiting.report_waiting_for, compared)
+        clock, settle = self.site.clock, self.site.inventory.settle
+        deadline = clock.monotonic() + settle
+        own = partial(without_virtual, self.site.inventory)
+        while True:
+            after = with_undeclared_guests_after(self.site, before, self.site.facts())
+            found = compare(own(before), own(after))
+            moving = [item.path for item in found if _may_settle(item, hosts)]
+            moving = [path for path in moving if not is_start_of_guest(path, compared)]
+            if not moving or clock.monotonic() >= deadline:
+                return after
+            more = f" and {len(moving) - MOST_TOLD} more" if len(moving) > MOST_TOLD else ""
+            left = format_time_left(deadline - clock.monotonic())
+            waiting.report_waiting_for(
+                f"{', '.join(moving[:MOST_TOLD])}{more} to return to the state before the fault "
+                f"({left})"
+            )
+            clock.sleep(SETTLE_POLL_S)
+
+    def judge(
+        self,
+        invariants: Sequence[Invariant],
+        evidence: DrillEvidence,
+        hosts: Mapping[str, HostRecord],
+    ) -> None:
+        """Evaluate the invariants, the ``never_down`` groups, the hosts and all other changes."""
+        if not invariants:
+            self.log.record_unproven(
+                Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
+            )
+        elif any(hosts_in_row(invariant, hosts) for invariant in invariants) and (
+            reason := explain_nothing_to_judge(
+                invariants, evidence.inventory, evidence.target, hosts
+            )
+        ):
+            self.log.record_unproven(Reason.NO_INVARIANTS, evidence.target, reason)
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+        found = differences_after_drill(evidence)
+        noted = apply_tolerances(found, evidence.inventory.tolerate, today)
+        judged = judge_hosts(evidence.inventory, hosts, today, twin=evidence.ran_on_twins)
+        noted += tuple(it for _, table in judged for it in _as_differences(table))
+        tables = [table for _, table in judged]
+        for invariant in invariants:
+            if isinstance(invariant, ComparingInvariant):
+                tables += invariant.comparisons
+        if tables:
+            self.log.write(STEP, hosts=[table.model_dump(mode="json") for table in tables])
+        self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
+        compared = {
+            table.host: ComparedHost(
+                hosts[table.host].before, table.coverage, worst(item.verdict for item in results)
+            )
+            for results, table in judged
+            if results or table.coverage
+        }
+        for invariant in invariants:
+            results = self._evaluate_invariant(invariant, evidence)
+            if hosts_in_row(invariant, compared):
+                is_undeclared = explain_missing_targets(
+                    invariant, evidence.inventory, evidence.target
+                )
+                results = judge_row(invariant, () if is_undeclared else results, compared)
+            self.report_judgements(results)
+        for judgement in (it for judgements, _ in judged for it in judgements):
+            self._report_judgement(judgement)
+        for own in (never_all_down(), nothing_else_changed(today)):
+            for judgement in own.judge(evidence):
+                self._report_judgement(judgement)
+        for name, seconds in outages_outside_radius(evidence):
+            reason = (
+                f"{name} is outside the blast radius (what the fault may affect), but "
+                "did not respond for "
+                f"{format_duration(seconds)} during {evidence.fault} on {evidence.target}"
+            )
+            self.log.record_unproven(Reason.OUTSIDE_RADIUS, name, reason)
+
+    def _evaluate_invariant(
+        self, invariant: Invariant, evidence: DrillEvidence
+    ) -> tuple[Judgement, ...]:
+        """Evaluate one invariant. If it raises or returns nothing, the result is unproven."""
+        try:
+            judged = tuple(invariant.judge(evidence))
+            why = "" if judged else "it returned no result"
+        except Exception as error:
+            self.log.note_traceback(error)
+            judged, why = (), describe_error(error)
+        if judged:
+            return judged
+        name = str(getattr(invariant, "name", type(invariant).__name__))
+        reason = f"the invariant could not be evaluated: {why}"
+        unproven = Verdict.UNPROVEN
+        return (Judgement(name=name, target=evidence.target, verdict=unproven, reason=reason),)
+
+    def judge_harm(self, invariants: Sequence[Invariant], evidence: DrillEvidence) -> None:
+        """Evaluate only the invariants that show definite damage, in a drill that is unproven.
+
+        A guest that was OOM-killed, or a DNS outage, must fail even an aborted drill. For example,
+        a hypervisor that runs out of memory may not renew its dead-man timer, which aborts the
+        drill.
+        """
+        lasting: list[Invariant] = [it for it in invariants if isinstance(it, NobodyKilled)]
+        for invariant in (*lasting, never_all_down()):
+            for judgement in invariant.judge(evidence):
+                if judgement.verdict is Verdict.FAIL:
+                    self._report_judgement(judgement)
+
+    def _report_judgement(self, judgement: Judgement) -> None:
+        self.log.record_judgement(judgement)
+        self.log.note(
+            f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"
+        )
+
+
+def _may_settle(difference: Difference, awaited_hosts: Collection[str]) -> bool:
+    return difference.klass == "converging" and not any(
+        (difference.path, difference.after) == (f"hosts/{host}/system_state", "degraded")
+        or difference.path.startswith(f"undeclared/{host}/containers/")
+        for host in awaited_hosts
+    )
+
+
+def _as_differences(table: HostComparison) -> list[Difference]:
+    """Return a host's losses in the form in which a drill lists the site's other changes."""
+    return [
+        Difference(
+            path=row.path,
+            before=row.before,
+            after=row.after,
+            klass="converging",
+            tolerated=row.details if row.result == "tolerated" else None,
+        )
+        for row in table.rows
+        if row.result != "warning"
+    ]

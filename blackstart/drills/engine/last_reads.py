@@ -1,0 +1,67 @@
+"""What a drill leaves to the next one of the same run, so that hosts are not read twice."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from blackstart.drivers.base import Site
+from blackstart.model.facts import SiteFacts
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.waiting import TimedState
+from blackstart.pace import paced
+
+RECENT_S = paced(60.0)
+"""The age beyond which a host's state is not reused."""
+FRESH_S = paced(30.0)
+"""The same for the site's facts, on which the guards decide."""
+
+
+class RecoveredHost(NamedTuple):
+    """The baseline of a host that came back, and the read that showed it."""
+
+    baseline: HostState
+    read: TimedState
+
+
+@dataclass
+class LastReads:
+    """The last reads of the previous drill.
+
+    Attributes:
+        is_exclusive: Whether only drills change the site during this run. A user's scenario or
+            fixture may change a host between two drills, so each host is then read again.
+        facts: The site after the previous drill, if that passed.
+    """
+
+    is_exclusive: bool = False
+    hosts: dict[str, RecoveredHost] = field(default_factory=dict)
+    facts: SiteFacts | None = None
+
+    def take(self) -> LastReads:
+        """Return the contents and clear them, because the caller's fault will outdate them."""
+        taken = LastReads(self.is_exclusive, self.hosts, self.facts)
+        self.hosts, self.facts = {}, None
+        return taken
+
+    @property
+    def is_current(self) -> bool:
+        """Return whether the previous drill passed, and nothing has changed the site since."""
+        return self.is_exclusive and self.facts is not None
+
+
+@dataclass
+class RecentFacts:
+    """A ``FactsSource`` that repeats its last snapshot while that is recent.
+
+    Planning and the guards use it, so that they share one read.
+    """
+
+    site: Site
+    latest: SiteFacts | None = None
+
+    def __call__(self) -> SiteFacts:
+        """Return the last snapshot, or else a new one."""
+        if self.latest is None or not 0 <= self.site.clock.wall() - self.latest.taken_at <= FRESH_S:
+            self.latest = self.site.facts()
+        return self.latest

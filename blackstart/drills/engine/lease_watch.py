@@ -1,0 +1,82 @@
+"""Observe the DHCP clients while a fault keeps their server stopped."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.invariants.addresses_return import judge_clients
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drivers.base import Site
+from blackstart.errors import DriverError
+from blackstart.model.dhcp_clients import ClientRecord, HostAddresses
+from blackstart.model.facts import NEIGHBOURS
+from blackstart.model.hosting import dhcp_hosts, running_hosts
+from blackstart.model.inventory import Inventory
+from blackstart.model.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
+from blackstart.model.verdict import Judgement
+from blackstart.observe.collect.dhcp_clients import read_addresses, read_lease_losses
+
+_DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_SNAP, "maas-rackd.service"})
+"""The units whose stop ends DHCP. MAAS's DHCP server is bound to its rack controller."""
+
+
+def stops_dhcp(inventory: Inventory, plan: FaultPlan) -> bool:
+    """Return whether a plan keeps a declared DHCP server stopped."""
+    return (
+        plan.fault == "service-stop"
+        and plan.target in dhcp_hosts(inventory)
+        and not _DHCP_UNITS.isdisjoint(plan.stopped_units)
+    )
+
+
+@dataclass
+class LeaseWatch:
+    """Collects the evidence for ``addresses-return``; does nothing unless the plan stops DHCP."""
+
+    site: Site
+    plan: FaultPlan
+    _at_start: dict[str, HostAddresses] = field(default_factory=dict)
+    _without_address: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def _stops_dhcp(self) -> bool:
+        return stops_dhcp(self.site.inventory, self.plan)
+
+    def read_leases(self) -> None:
+        """Record when each lease expires. Call this as soon as the server has stopped."""
+        if self._stops_dhcp:
+            self._at_start = read_addresses(self.site)
+
+    def read_guests(self) -> None:
+        """Record the guests whose agents report no declared address. Call this before the undo."""
+        guests = self.site.inventory.guests
+        if not self._stops_dhcp or not guests:
+            return
+        try:
+            observed = self.site.guests.observe()
+        except DriverError:
+            return
+        for name, facts in observed.items():
+            nics = facts.interfaces
+            if facts.booted.value and nics.value is not None and NEIGHBOURS not in nics.source:
+                addresses = {item.partition("/")[0] for nic in nics.value.values() for item in nic}
+                if str(guests[name].address) not in addresses:
+                    self._without_address[name] = nics.source
+
+    def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
+        """Read the hosts again after the recovery, and judge what happened to their addresses."""
+        if not self._stops_dhcp:
+            return ()
+        after = read_addresses(self.site)
+        losses = read_lease_losses(self.site, after)
+        records = {
+            host: ClientRecord(
+                self._at_start.get(host),
+                after.get(host),
+                losses.get(host, ()),
+                self._without_address.get(host, ""),
+            )
+            for host in running_hosts(self.site.inventory)
+        }
+        return judge_clients(evidence, records)

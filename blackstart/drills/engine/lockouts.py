@@ -1,0 +1,55 @@
+"""Record before a fault what could lock the login out, because afterwards nothing can be read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.model import mounting
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
+from blackstart.observe.hoststate.logs import edited_access_files
+from blackstart.observe.hoststate.model import HostState
+
+_LEAST_FREE_BYTES = 1 << 20
+_ACCESS_UNITS = ("ssh.service", "nftables.service", "netfilter-persistent.service")
+
+
+def read_lockout_risks(runner: CommandRunner, host: str, state: HostState) -> tuple[str, ...]:
+    """Return what could keep a host from accepting a login after a boot.
+
+    Its settings are checked only if one was edited since the last boot, which they passed.
+    """
+    free_space = tuple(it for it in SECTIONS if it.name == "rooms")
+    sections = SECTIONS if edited_access_files(state) else free_space
+    facts = collect_boot_facts(runner, host, timeout_s=DEADLINE_S, sections=sections)
+    return tuple(lockout_risks(facts))
+
+
+def lockout_risks(facts: HostBootFacts) -> Iterator[str]:
+    """Yield a sentence for each risk; a fact that could not be read yields none."""
+    for space in facts.free_space.value or ():
+        if space.path in ("/", "/var") and space.size and space.free < _LEAST_FREE_BYTES:
+            yield f"the file system of {space.path} was full"
+    for unit, why in (facts.config_errors.value or {}).items():
+        if unit in _ACCESS_UNITS:
+            yield f"{unit} rejects its configuration: {why}"
+    if login := facts.ssh_login_after_reboot.value:
+        yield from (it.problem for it in login.obstacles)
+    for firewall in facts.saved_firewalls.value or ():
+        if firewall.blocked:
+            yield f"the rules in {firewall.file} block {', '.join(firewall.blocked)}"
+    if nics := facts.nics.value:
+        names = {name for nic in nics for name in (nic.name, *nic.other_names)}
+        for stanza in facts.ifupdown_interfaces.value or ():
+            if stanza.auto and stanza.name not in names:
+                yield f"{stanza.where} configures {stanza.name}, which does not exist"
+    rejected = [it for it in facts.suspect_fstab_options.value or () if it.rejected]
+    for line in filter(mounting.is_required_for_boot, facts.fstab.value or ()):
+        invalid = {
+            *mounting.misspelled_mount_options(line),
+            *(it.name for it in rejected if it.line == line.line),
+        }
+        if invalid:
+            options = ", ".join(sorted(invalid))
+            yield f"{line.where}: the required mount {line.path} has the invalid option {options}"

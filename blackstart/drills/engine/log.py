@@ -1,0 +1,164 @@
+"""A drill's output: its journal, progress messages, judgements and files.
+
+Output must never delay an undo. Before the rollback, a write error ends the drill. From the
+rollback on, it is recorded and reported at the end. In both cases the drill does not pass.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from traceback import format_exception
+from typing import Any
+
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.terms import DrillObserver, Note
+from blackstart.errors import BlackstartError, JournalError, describe_error
+from blackstart.model.facts import SiteFacts
+from blackstart.model.reasons import Reason
+from blackstart.model.verdict import MEASURED, Judgement, Verdict, worst
+from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.permissions import write_private
+from blackstart.runtime.redaction import mask, without_secrets
+
+
+@dataclass
+class DrillLog:
+    """Writes a drill's journal and files to ``directory``, and notifies its observer.
+
+    ``lost`` lists the distinct errors that occurred while writing. Once ``rolling_back`` is set,
+    write errors are only recorded and not raised, so that they cannot stop the undo. ``twin`` means
+    that the drill runs on twins, where ``recover`` does not apply.
+    """
+
+    journal: Journal
+    observer: DrillObserver
+    directory: Path
+    verdicts: list[Judgement] = field(default_factory=list)
+    lost: list[str] = field(default_factory=list)
+    rolling_back: bool = False
+    twin: bool = False
+    _reported_losses: int = 0
+
+    def write(self, step: str, **data: Any) -> None:
+        """Append a step to the journal. Raises ``JournalError`` until the rollback begins."""
+        self._attempt_write(lambda: self.journal.write(step, **data))
+
+    def save(self, name: str, text: str) -> None:
+        """Write a file to the drill's directory atomically.
+
+        Raises ``JournalError`` until the rollback begins.
+        """
+        path = self.directory / name
+
+        def write_file() -> None:
+            try:
+                write_private(path, text)
+            except OSError as error:
+                raise JournalError(f"cannot write {path}: {error.strerror}") from error
+
+        self._attempt_write(write_file)
+
+    def _attempt_write(self, act: Callable[[], object]) -> None:
+        try:
+            act()
+        except Exception as error:
+            self._record_lost_output(error)
+            if not self.rolling_back:
+                raise
+
+    def _notify_observer(self, act: Callable[[], None]) -> None:
+        """Call the observer, recording its errors instead of raising them."""
+        try:
+            act()
+        except Exception as error:
+            self._record_lost_output(error)
+
+    def _record_lost_output(self, error: Exception) -> None:
+        several = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
+        for reason in map(describe_error, several):
+            if reason not in self.lost:
+                self.lost.append(reason)
+
+    @contextmanager
+    def phase(self, name: str, detail: str = "") -> Iterator[None]:
+        """Journal and display the start and the end of a drill phase around the block."""
+        self.write("phase.begin", phase=name)
+        self._notify_observer(lambda: self.observer.phase_begin(name, detail))
+        ended = "interrupted"
+        try:
+            yield
+            ended = "done"
+        finally:
+            self._notify_observer(lambda: self.observer.phase_end(name, ended))
+            self.write("phase.end", phase=name, ended=ended)
+
+    def note(self, text: str) -> None:
+        """Display a progress message, with secrets masked."""
+        note = Note.of(text)
+        self._notify_observer(
+            lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data))
+        )
+
+    def note_traceback(self, error: BaseException) -> None:
+        """Write the traceback of an unexpected exception to the log; ignore other errors."""
+        if isinstance(error, Exception) and not isinstance(error, BlackstartError | AssertionError):
+            self.note("".join(format_exception(error)).rstrip())
+
+    def record_judgement(self, judgement: Judgement) -> None:
+        """Record a judgement; the drill's verdict is the worst of them."""
+        self.verdicts.append(judgement)
+        if judgement.name == Reason.NOT_RECORDED:
+            self._reported_losses = len(self.lost)
+        self.write("judgement", **judgement.model_dump(mode="json"))
+        if (seconds := judgement.measured_s) is not None:
+            self.write(MEASURED, name=judgement.name, target=judgement.target, seconds=seconds)
+
+    def record_unproven(self, name: Reason, target: str, reason: str) -> None:
+        """Record an unproven judgement."""
+        self.record_judgement(
+            Judgement(name=name, target=target, verdict=Verdict.UNPROVEN, reason=reason)
+        )
+
+    def record_failure(self, name: Reason, target: str, reason: str) -> None:
+        """Record a failed judgement."""
+        self.record_judgement(
+            Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
+        )
+
+    def describe_lost_output(self) -> str | None:
+        """Describe the output errors that no judgement reports yet, or return ``None``."""
+        if len(self.lost) == self._reported_losses:
+            return None
+        errors = "; ".join(self.lost[self._reported_losses :])
+        problem = f"some of the drill's output could not be saved or displayed: {errors}"
+        if self.twin:
+            return problem
+        return (
+            f"{problem}; to close any fault that the journal still shows as open, run: "
+            f"{blackstart_command('recover')}"
+        )
+
+    def save_facts(self, name: str, facts: SiteFacts) -> None:
+        """Save a snapshot of the site as JSON, with secrets removed."""
+        self.save(name, json.dumps(without_secrets(facts.model_dump(mode="json")), indent=1))
+
+    def close(self) -> None:
+        """Write the final journal entry with the verdict. Lost output makes the drill unproven."""
+        self._judge_lost_output()
+        self.write("drill.end", verdict=worst(item.verdict for item in self.verdicts))
+
+    def end(self) -> None:
+        """Close the journal, notify the observer, and report any lost output as unproven."""
+        self.rolling_back = True
+        self._attempt_write(self.journal.close)
+        self._notify_observer(lambda: self.observer.drill_end(self.directory))
+        self._judge_lost_output()
+
+    def _judge_lost_output(self) -> None:
+        reason = self.describe_lost_output()
+        if reason is not None:
+            self.record_unproven(Reason.NOT_RECORDED, self.directory.name, reason)

@@ -1,0 +1,549 @@
+"""The steps before injection: plan the faults, run the guards and wait for a steady state."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from pathlib import PurePosixPath
+from typing import Any
+
+from blackstart.drills.engine.automounts import AutomountProbes, wait_until_idle
+from blackstart.drills.engine.client_effects import with_client_effects
+from blackstart.drills.engine.clients import describe_clients, describe_share_readers
+from blackstart.drills.engine.clock import Condition, DrillAborted, InterruptibleClock
+from blackstart.drills.engine.follow_ups import FollowUpFaults
+from blackstart.drills.engine.forecasting import (
+    Forecaster,
+    begin_forecast,
+    describe_drill_for_forecast,
+    record_forecast,
+)
+from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
+from blackstart.drills.engine.last_reads import LastReads, RecentFacts
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.monitors import DrillMonitors, monitors_of
+from blackstart.drills.engine.steady_state import RecoveryWait
+from blackstart.drills.engine.strength import BlockHolds, TunedFault, tune
+from blackstart.drills.engine.suites import DrillSuites
+from blackstart.drills.engine.undeclared import (
+    add_running_guests_to_plan,
+    with_undeclared_guests_before,
+)
+from blackstart.drills.faults.base import Fault, FaultPlan, Reversibility
+from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.safety.chain import next_chain_link
+from blackstart.drills.safety.etc_pve import save_copies
+from blackstart.drills.safety.guard import Request, run_guards
+from blackstart.drills.safety.guards.consent import NothingOpen, describe_open_faults
+from blackstart.drills.safety.halt import halt_reason
+from blackstart.drills.safety.journal import site_fields
+from blackstart.drills.safety.open_drills import register_open_drill
+from blackstart.drills.safety.place import user_at_host
+from blackstart.drills.safety.terms import Note, NoteKind, Terms
+from blackstart.drivers.base import ProbeSession, Site
+from blackstart.errors import BlackstartError, DriverError, Refusal
+from blackstart.model import strength
+from blackstart.model.closed import is_nas_without_login
+from blackstart.model.deadman import DeadMan
+from blackstart.model.facts import Observed, SiteFacts
+from blackstart.model.guest_ids import guest_id_and_tool, proxmox_cluster_members
+from blackstart.model.inventory import Inventory
+from blackstart.model.placement import with_placement
+from blackstart.model.proxmox_facts import Volume
+from blackstart.model.reasons import Reason
+from blackstart.model.restore_points import KNOWN, KnownBackup, backup_damage, restorable_backups
+from blackstart.model.samples import Series
+from blackstart.model.site_kind import SiteKind
+from blackstart.model.subjects import subjects_of
+from blackstart.model.verdict import Verdict
+from blackstart.observe.probes.runner import ProbeRunner
+from blackstart.observe.suites.model import Suite
+from blackstart.pace import paced
+from blackstart.runtime.invocation import inventory_file
+from blackstart.runtime.permissions import private_directory
+
+
+def with_present_placement(site: Site) -> Site:
+    """Return the site with each guest on its present node; an earlier drill may have moved it."""
+    if site.locate_guests is None or len(proxmox_cluster_members(site.inventory)) < 2:
+        return site
+    try:
+        return replace(site, inventory=with_placement(site.inventory, site.locate_guests()))
+    except DriverError:  # the guards report an API that does not answer
+        return site
+
+
+def with_test_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
+    """Return the facts with the result of a test lease from each DHCP server that allows one.
+
+    Only the snapshots before and after a fault do this, because a lease changes the server's state.
+    """
+    servers = [name for name, server in site.inventory.dhcp.items() if server.lease]
+    if not servers:
+        return facts
+    log.write("leases.trying", servers=servers)
+    tried = dict(site.leases())
+    said = {
+        name: trial.error or (trial.value.refused if trial.value else None) or "granted and renewed"
+        for name, trial in tried.items()
+    }
+    log.write("leases.tried", said=said)
+    for name, text in said.items():
+        log.note(f"test lease from DHCP server {name}: {text}")
+    return facts.model_copy(update={"trial_leases": tried})
+
+
+ETC_PVE = "/etc/pve"
+
+
+def known_backups(site: Site) -> Iterator[KnownBackup]:
+    """Yield the newest backup of ``/etc/pve`` and of each declared guest. Never raises.
+
+    They are recorded so that the user knows what could be restored if the drill goes wrong. Guards
+    and checks decide whether they are too old.
+    """
+    declared = site.inventory.backups.etc_pve
+    if declared is not None:
+        seen = site.circumstances.newest_file(declared.host, declared.path)
+        found = seen.value
+        yield KnownBackup(
+            of=ETC_PVE,
+            rpo_s=declared.max_age,
+            name=f"{declared.host}:{PurePosixPath(declared.path, found.path)}" if found else "",
+            age_s=found.age_s if found else None,
+            note="" if found else f"could not be read: {seen.error or 'no response'}",
+        )
+    if site.backups is not None:
+        yield from _newest_guest_backups(site, site.backups())
+
+
+def _newest_guest_backups(
+    site: Site, lists: Mapping[str, Observed[tuple[Volume, ...]]]
+) -> Iterator[KnownBackup]:
+    now = site.clock.wall()
+    unread = [f"{place} ({seen.error})" for place, seen in lists.items() if not seen.known]
+    hidden = f"; could not read {', '.join(unread)}" if unread else ""
+    newest_first = sorted(
+        (it for seen in lists.values() for it in seen.value or () if it.content == "backup"),
+        key=lambda volume: volume.made_at or 0.0,
+        reverse=True,
+    )
+    for name, guest in site.inventory.guests.items():
+        if guest.vmid is None:
+            continue
+        own = [it for it in newest_first if it.vmid == guest.vmid and it.made_at is not None]
+        newest = next(iter((*restorable_backups(own), *own)), None)
+        rpo_s = site.inventory.rpo_of(name)
+        if newest is None or newest.made_at is None:
+            yield KnownBackup(of=name, rpo_s=rpo_s, note=f"no backup was found{hidden}")
+        else:
+            age_s, note = round(now - newest.made_at, 1), backup_damage(newest) or ""
+            yield KnownBackup(of=name, rpo_s=rpo_s, name=newest.volid, age_s=age_s, note=note)
+
+
+STEADY_S = 2.95
+"""Seconds of successful samples that count as a steady state before the fault. It is just under 3,
+so that a slightly late first sample at 1 Hz does not require a fifth.
+"""
+STEADY_BOUND_S = paced(60.0)
+ENDINGS = {
+    Reversibility.REVERSIBLE: "the drill reverts it",
+    Reversibility.SELF_HEALING: "by itself",
+    Reversibility.IRREVERSIBLE: "it cannot be reverted",
+}
+
+STAND_INS = {
+    SiteKind.TWIN: "twins (copies in QEMU, instead of the real machines)",
+    SiteKind.SIMULATED: "the whole site is simulated",
+}
+
+
+@dataclass(slots=True)
+class ProbeRecording:
+    """The running probes of a drill and, once stopped, their samples."""
+
+    session: ProbeSession
+    log: DrillLog
+    stopped: bool = False
+    series: tuple[Series, ...] = ()
+
+    def stop(self) -> None:
+        """Stop the probes and save their samples. Later calls do nothing."""
+        if self.stopped:
+            return
+        self.stopped, self.series = True, self.session.stop()
+        text = ",\n".join(item.model_dump_json() for item in self.series)
+        self.log.save("samples.json", f"[{text}]")
+
+
+@dataclass(frozen=True, slots=True)
+class Admitted:
+    """Everything needed to run a drill that passed its guards; ``then`` are follow-up faults."""
+
+    fault: Fault
+    plan: FaultPlan
+    then: FollowUpFaults
+    before: SiteFacts
+    watch: ProbeRecording
+    states: HostStates
+    forecaster: Forecaster | None = None
+    suites: DrillSuites | None = None
+    hold_s: float = 0.0
+    monitors: DrillMonitors | None = None
+
+
+def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition, ...]:
+    """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
+    name = site.qualified_name
+
+    def abort_if_halted() -> DrillAborted | None:
+        reason = halt_reason(terms.leases, name)
+        return DrillAborted(Reason.HALTED, name, reason) if reason else None
+
+    def abort_if_output_lost() -> DrillAborted | None:
+        reason = log.describe_lost_output()
+        return DrillAborted(Reason.NOT_RECORDED, name, reason) if reason else None
+
+    return abort_if_halted, abort_if_output_lost
+
+
+def _plan_fault(site: Site, fault: Fault) -> FaultPlan:
+    """Plan one fault. On twins, omit the instructions that address the real machines."""
+    plan = add_running_guests_to_plan(site, fault.plan(site))
+    if not site.twin:
+        return plan
+    parameters = {key: value for key, value in plan.parameters.items() if key != "notices"}
+    return replace(plan, manual_undo_commands=(), parameters=parameters)
+
+
+def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
+    """Yield the hosts, running guests, mounts and MAAS that did not respond."""
+    for name, host in facts.hosts.items():
+        if not host.boot_id.known and not is_nas_without_login(inventory, name):
+            yield name
+    for name, guest in facts.guests.items():
+        if inventory.guests[name].running and not (guest.status.known and guest.booted.known):
+            yield f"guest {name}"
+    for name, mount in facts.mounts.items():
+        if not mount.known:
+            yield f"mount {name}"
+    if facts.maas is not None and not facts.maas.is_admin_key.known:
+        yield "MAAS"
+
+
+@dataclass(frozen=True, slots=True)
+class Admission:
+    """Decides whether a drill may start, and records the site's state before the fault."""
+
+    site: Site
+    terms: Terms
+    faults: Sequence[Fault]
+    log: DrillLog
+    forecaster: Forecaster | None = None
+    suites: Sequence[Suite] = ()
+    holds: BlockHolds = field(default_factory=BlockHolds)
+    previous: LastReads = field(default_factory=LastReads)
+    check_baselines: Callable[[Mapping[str, HostRecord]], None] = lambda _: None
+
+    def plan(self) -> tuple[FaultPlan, SiteFacts]:
+        """Run the guards without probing, and return the first fault's plan and the site's facts.
+
+        Raises ``Refusal`` if a guard refuses.
+        """
+        with self._journalling_refusal():
+            _, plans, before = self._plan_and_run_guards()
+            monitors_of(self.site, self.log, plans, before)
+            self._begin_forecast(plans[0], before)()
+            for suite in self.suites:
+                text = f"the testinfra suite {suite.name} must pass before and after the fault"
+                self.log.note(Note(f"{text}; a plan does not run it", NoteKind.NOTICE))
+        self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
+        return plans[0], before
+
+    def admit(self, clock: InterruptibleClock) -> Admitted:
+        """Run the guards, start the probes and wait for a steady state.
+
+        Raises ``Refusal`` before anything is changed.
+        """
+        with self._journalling_refusal():
+            tuned, (plan, *plans), before = self._plan_and_run_guards()
+            monitors = monitors_of(self.site, self.log, (plan, *plans), before)
+            others = self.faults[1:]
+            then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
+            end_forecast = self._begin_forecast(plan, before)
+            states = HostStates(self.site, self.log, self.terms.known_failures())
+            states.read_baselines(self.previous)  # before the probes, which its load could disturb
+            self.check_baselines(states.records)
+            suites = DrillSuites(self.site, self.log, clock, self.suites, self.faults)
+            conditions = stop_conditions(self.site, self.terms, self.log)
+            with clock.watching_abort_conditions(*conditions):
+                suites.require_steady_state()
+                wait_until_idle(self.site, plan, self.log.note)
+            watch = ProbeRecording(self.site.probes(), self.log)
+            AutomountProbes(watch.session, plan).suspend()
+            watch.session.start()
+            try:
+                with clock.watching_abort_conditions(*conditions):
+                    self.wait_for_steady_baseline(watch.session)
+                    end_forecast()
+                    if monitors is not None:
+                        held_s = max(tuned.hold_s, self.holds.certain_s) + plan.planned_downtime_s
+                        monitors.start(states.records, held_s + self.terms.budget_s)
+                    clock.raise_if_aborted()
+            except BaseException:
+                # a write error must not replace the error being raised
+                self.log.rolling_back = True
+                watch.stop()
+                if monitors is not None:
+                    monitors.close()
+                raise
+        return Admitted(
+            tuned.fault,
+            plan,
+            then,
+            before,
+            watch,
+            states,
+            self.forecaster,
+            suites,
+            tuned.hold_s,
+            monitors,
+        )
+
+    def _begin_forecast(self, plan: FaultPlan, before: SiteFacts) -> Callable[[], None]:
+        """Start the forecast, and return a function that finishes it and writes it down."""
+        if self.forecaster is None:
+            return lambda: None
+        occasion = describe_drill_for_forecast(self.terms, self.faults, plan)
+        finish = begin_forecast(self.forecaster, self.terms, occasion, before)
+        return lambda: record_forecast(self.log, finish)
+
+    @contextmanager
+    def _journalling_refusal(self) -> Iterator[None]:
+        """Write the journal's first entry, and a final one if the block refuses the drill."""
+        self.write_first_journal_entry()
+        try:
+            yield
+        except BaseException as error:
+            self.log.rolling_back = True
+            reasons = getattr(error, "reasons", [str(error)])
+            self.log.write("drill.end", verdict=Verdict.UNPROVEN, refused=reasons)
+            raise
+
+    def write_first_journal_entry(self) -> None:
+        """Write the first journal entry, with everything that reports need from the inventory."""
+        inventory, terms = self.site.inventory, self.terms
+        numbered: dict[str, Any] = {}
+        parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
+        if self.site.kind is not SiteKind.REAL:  # only real drills are part of the numbered chain
+            parts = {"real": [], "stand_in": [STAND_INS[self.site.kind]]}
+        elif not terms.plan_only:
+            numbered["chain"] = next_chain_link(terms.drills, inventory.site).document()
+        self.log.write(
+            "drill.begin",
+            scenario=terms.scenario,
+            **site_fields(inventory.site, self.site.kind),
+            targets=list(dict.fromkeys(fault.target for fault in self.faults)),
+            fault=self.faults[0].name,
+            budget_s=terms.budget_s,
+            hold_s=inventory.hold,
+            test=terms.test,
+            by=user_at_host(),
+            **({"unattended": True} if terms.unattended else {}),
+            **({} if terms.watched or terms.unattended else {"unwatched": True}),
+            **({"inventory": file} if (file := inventory_file()) else {}),
+            **numbered,
+            parts=parts,
+            environment=dict(terms.environment),
+            subjects=[item.model_dump(mode="json") for item in subjects_of(inventory)],
+        )
+
+    def _plan_and_run_guards(self) -> tuple[TunedFault, tuple[FaultPlan, ...], SiteFacts]:
+        """Plan each fault, run the guards, and return the first fault, the plans and the facts.
+
+        Raises ``Refusal`` before anything is changed.
+        """
+        asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
+        with self.log.phase("guard", asked):
+            facts = RecentFacts(
+                self.site, self.previous.facts if self.previous.is_current else None
+            )
+            tuned, plans = self._plan_faults(replace(self.site, facts=facts))
+            self._show_strength(tuned)
+            for plan in plans:
+                self._show_plan(plan)
+            self._warn_of_blockers(plans)
+            before = with_undeclared_guests_before(
+                self.site.inventory, self._retry_if_silent(facts()), plans
+            )
+            self.log.save_facts("facts-before.json", before)
+            requests = [Request(self.site, self.terms, plan, before) for plan in plans]
+            refusals = [refusal for request in requests for refusal in self._run_guards(request)]
+            if refusals:
+                raise Refusal(list(dict.fromkeys(refusals)))
+            if not self.terms.plan_only:
+                if not self.site.twin:  # twins are discarded, never repaired
+                    self._prepare_for_recovery(requests)
+                before = with_test_leases(self.site, self.log, before)
+                before = with_ipv6_records_before(self.site, before)
+                self.log.save_facts("facts-before.json", before)
+        return tuned, plans, before
+
+    def _warn_of_blockers(self, plans: Sequence[FaultPlan]) -> None:
+        """Show the open blockers, and ask before the guards run, so that their facts are fresh."""
+        terms = self.terms
+        blockers = dict.fromkeys(it for plan in plans for it in terms.blockers(plan))
+        for text in blockers:
+            self.log.note(Note(f"known NO-GO: {text}", NoteKind.NOTICE))
+        will_run = not terms.plan_only and terms.armed == self.site.inventory.site
+        is_decided = terms.refuse_blockers or "blockers" in terms.waive
+        if blockers and will_run and not is_decided and terms.confirm is not None:
+            question = f"{plans[0].target} may not come back. Run the drill anyway?"
+            if not terms.confirm(question):
+                raise Refusal(["blockers: the drill was not confirmed, so nothing was changed"])
+
+    def _prepare_for_recovery(self, requests: Sequence[Request]) -> None:
+        """Record what ``recover`` or a person would need to repair the site after this drill."""
+        plans = [request.plan for request in requests]
+        register_open_drill(
+            self.terms.leases, self.site.inventory.site, self.log.journal.path, plans
+        )
+        self._save_rescue_files(requests)
+        known = [item.model_dump(mode="json") for item in known_backups(self.site)]
+        self.log.write(KNOWN, backups=known)
+
+    def _retry_if_silent(self, facts: SiteFacts) -> SiteFacts:
+        """Return the facts, or read them again if something did not respond: it may be busy."""
+        silent = tuple(_unresponsive_subjects(self.site.inventory, facts))
+        if not silent:
+            return facts
+        self.log.note(f"no response from {', '.join(silent)}; trying once more")
+        return self.site.facts()
+
+    def _plan_faults(self, site: Site) -> tuple[TunedFault, tuple[FaultPlan, ...]]:
+        """Plan each fault. The first gets its strength and a dead-man timer.
+
+        If planning fails while an earlier fault is still open, raises ``Refusal`` naming that fault
+        as the likely cause.
+        """
+        try:
+            tuned = tune(site, self.terms, self.faults[0], self.holds)
+            first, *others = (_plan_fault(site, fault) for fault in (tuned.fault, *self.faults[1:]))
+        except BlackstartError as error:
+            earlier = None if self.site.twin else describe_open_faults(self.site, self.terms)
+            if earlier is None:
+                raise
+            raise Refusal([f"{NothingOpen.name}: {earlier}", str(error)]) from error
+        if tuned.strength.values or tuned.strength.open_ended:
+            recorded = {strength.KEY: tuned.strength.model_dump(mode="json")}
+            first = replace(first, parameters={**first.parameters, **recorded})
+        first, *others = with_client_effects(site, self.terms, (first, *others))
+        return tuned, (self._with_deadman(first), *others)
+
+    def _show_strength(self, tuned: TunedFault) -> None:
+        """Journal and display the fault's parameters, and what they leave untested."""
+        fault = tuned.fault
+        if tuned.strength.values:
+            self.log.write(strength.STEP, **tuned.strength.model_dump(mode="json"))
+            self.log.note(Note(tuned.strength.describe(), NoteKind.STRENGTH))
+        for aspect in tuned.strength.untested:
+            self.log.note(Note(aspect, NoteKind.UNTESTED))
+        for name in tuned.ignored:
+            self.log.note(Note(f"--set {name} does not apply to this drill", NoteKind.NOTICE))
+        if tuned.unconsented:
+            self.terms.want_consent(fault.target, fault.name, tuned.unconsented)
+
+    def _run_guards(self, request: Request) -> Iterator[str]:
+        """Run the guards on one plan, journal every answer, and yield the refusals."""
+        for answer in run_guards(request):
+            self.log.write(
+                "guard.answer",
+                guard=answer.guard,
+                refusal=answer.refusal,
+                waived=answer.waived,
+                because=answer.because,
+            )
+            kind = NoteKind.GUARD_REFUSED if answer.blocks_drill else NoteKind.DETAIL
+            if answer.refusal is None:
+                kind = NoteKind.GUARD_PASSED
+            self.log.note(Note(f"{answer.guard}: {answer.display_text}", kind, guard=answer.guard))
+            if answer.blocks_drill:
+                yield f"{answer.guard}: {answer.refusal}"
+
+    def _save_rescue_files(self, requests: Sequence[Request]) -> None:
+        """Save each affected host's configuration for manual recovery, or raise ``Refusal``."""
+        inventory = self.site.inventory
+        wanted: dict[str, tuple[str, ...]] = {}
+        hosts = (host for it in requests for host in (*it.affected_nodes, it.plan.undo_host))
+        for host in dict.fromkeys(hosts):
+            node = inventory.nodes.get(host or "")
+            guests = inventory.guests_of(host or "") if node and node.api else {}
+            if host is not None:
+                wanted[host] = tuple(str(guest_id_and_tool(inventory, name).id) for name in guests)
+        saved = self.site.circumstances.rescue_notes(wanted)
+        lost = [f"{host} ({seen.error})" for host, seen in saved.items() if not seen.known]
+        if lost:
+            raise Refusal(
+                [
+                    "rescue: could not save the configuration needed for manual recovery of "
+                    f"{'; '.join(lost)}"
+                ]
+            )
+        directory = self.log.directory / "rescue"
+        private_directory(directory)
+        for host, seen in saved.items():
+            self.log.save(f"rescue/{host}.txt", seen.value or "")
+        if "etc-pve-backup" not in self.terms.waive:
+            save_copies(self.site, (node for it in requests for node in it.members_down), directory)
+        self.log.write("rescue.saved", hosts=list(saved))
+        self.log.note(
+            f"saved the configuration of {', '.join(saved)} for manual recovery in {directory}"
+        )
+
+    def _with_deadman(self, plan: FaultPlan) -> FaultPlan:
+        """Return the plan with a dead-man timer added, if it has anything to undo."""
+        if not plan.undo:
+            return plan
+        name = re.sub(r"[^a-z0-9]+", "-", self.terms.directory.name.lower()).strip("-")
+        lease_s = round(max(self.site.inventory.dead_man, plan.unreachable_s))
+        return replace(plan, deadman=DeadMan(name[:60], plan.undo_host or plan.target, lease_s))
+
+    def _show_plan(self, plan: FaultPlan) -> None:
+        """Display a plan's blast radius, ending, predictions, timer and rescue commands."""
+        radius = ", ".join(plan.blast_radius) or "nothing"
+        data = {"fault": plan.fault, "target": plan.target, "radius": radius}
+        self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
+        if self.terms.plan_only:
+            readers = describe_share_readers(self.site, self.terms, plan)
+            for text in (*describe_clients(self.site, plan), *readers):
+                self.log.note(Note(text, NoteKind.NOTICE))
+        self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
+        for line in plan.parameters.get("foretold", ()):
+            self.log.note(line)
+        for line in plan.parameters.get("notices", ()):
+            self.log.note(Note(line, NoteKind.NOTICE))
+        if plan.deadman is not None:
+            self.log.note(
+                f"dead-man timer: {plan.deadman.host} undoes the fault itself if it does not hear "
+                f"from blackstart for {plan.deadman.lease_s} s"
+            )
+        for command in plan.manual_undo_commands:
+            self.log.note(f"rescue: {command}")
+
+    def wait_for_steady_baseline(self, probes: ProbeSession) -> None:
+        """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
+        with self.log.phase("baseline", "steady state before the fault"):
+            wait = RecoveryWait(self.site, probes, STEADY_S, self.log.note)
+            if isinstance(probes, ProbeRunner):
+                wait.run(STEADY_S)  # every probe has sent its first request by then
+                if errors := probes.local_errors():
+                    raise Refusal([f"steady-state: {it}" for it in errors])
+            seen = wait.run(STEADY_BOUND_S)
+            if seen.missing or not probes.subjects():
+                unsteady = ", ".join(seen.missing) or "the inventory declares nothing to probe"
+                raise Refusal(
+                    [f"steady-state: not responding reliably before the fault: {unsteady}"]
+                )

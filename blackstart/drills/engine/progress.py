@@ -1,0 +1,79 @@
+"""Driver wrappers that report long calls to the drill's clock as progress.
+
+Without them, a guest that takes three minutes to reboot would look like a hung drill, and the
+dead-man timer would fire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+
+from blackstart.drills.engine.clock import InterruptibleClock
+from blackstart.drivers.base import CommandResult, CommandRunner, GuestControl, Site
+from blackstart.model.circumstances import Vitals
+from blackstart.model.facts import GuestFacts
+
+
+@contextmanager
+def _counting_as_progress(clock: InterruptibleClock, bound_s: float) -> Iterator[None]:
+    clock.mark_progress(bound_s)
+    try:
+        yield
+    finally:
+        clock.mark_progress()
+
+
+@dataclass(frozen=True)
+class MarkedRunner:
+    """A ``CommandRunner`` that reports each command to the drill's clock as progress."""
+
+    inner: CommandRunner
+    clock: InterruptibleClock
+
+    def run(
+        self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
+    ) -> CommandResult:
+        """Run a command, extending the hang deadline by its timeout."""
+        with _counting_as_progress(self.clock, timeout_s):
+            return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
+
+    def forget(self, host: str) -> None:
+        """Drop the cached connection to a host."""
+        self.inner.forget(host)
+
+
+@dataclass(frozen=True)
+class MarkedGuests:
+    """A ``GuestControl`` that reports a reboot, its only long call, as progress."""
+
+    inner: GuestControl
+    clock: InterruptibleClock
+
+    def reboot(self, guest: str, *, timeout_s: float) -> str:
+        """Reboot a guest, extending the hang deadline by the timeout."""
+        with _counting_as_progress(self.clock, timeout_s):
+            return self.inner.reboot(guest, timeout_s=timeout_s)
+
+    def observe(self) -> Mapping[str, GuestFacts]:
+        """Return the facts of all guests from the wrapped driver."""
+        return self.inner.observe()
+
+    def status(self, guest: str) -> str:
+        """Return a guest's status from the wrapped driver."""
+        return self.inner.status(guest)
+
+    def uptime_and_memory(self, guest: str) -> Vitals:
+        """Return a guest's uptime and memory use from the wrapped driver."""
+        return self.inner.uptime_and_memory(guest)
+
+    def has_finished_autostart(self, node: str, since_wall: float) -> bool:
+        """Return whether a node has finished starting its guests, from the wrapped driver."""
+        return self.inner.has_finished_autostart(node, since_wall)
+
+
+def with_progress_marks(site: Site, clock: InterruptibleClock) -> Site:
+    """Return a copy of the site that uses the drill's clock and reports long calls to it."""
+    runner, guests = MarkedRunner(site.runner, clock), MarkedGuests(site.guests, clock)
+    return replace(site, clock=clock, runner=runner, guests=guests)

@@ -1,0 +1,186 @@
+"""``blackstart recover``: revert every fault that a crashed drill left open, newest first.
+
+The plan comes from the journal, and the rollback is the same as in a drill. It is safe to repeat,
+and safe while a dead-man timer is running.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import shlex
+from collections.abc import Callable
+from contextlib import closing, nullcontext, suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.silences import end_silences
+from blackstart.drills.faults.base import FaultPlan, Proof, adapt_to_target
+from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.registry import reverter_of
+from blackstart.drills.faults.restore.status import reset_attempts
+from blackstart.drills.faults.restore.steps import restore_steps
+from blackstart.drills.safety.journal import Entry, Journal
+from blackstart.drills.safety.lease import can_lock_site, hold_site_lock
+from blackstart.drills.safety.open_faults import (
+    PUT_BACK,
+    OpenFault,
+    find_open_faults,
+    unregister_closed_drills,
+)
+from blackstart.drivers.base import Clock, Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError, JournalError
+from blackstart.pace import paced
+from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.permissions import sudo_caller
+
+WORKERS = 16
+TRACES_S = paced(25.0)
+"""Timeout for listing one host's dead-man timers; slightly above the command's own 20 s."""
+
+
+@dataclass(frozen=True, slots=True)
+class Recovered:
+    """The result of reverting one open fault.
+
+    ``unwritten`` is the error that kept the result out of the journal, or empty.
+    """
+
+    fault: OpenFault
+    proof: Proof
+    unwritten: str = ""
+
+
+class BestEffortJournal(Journal):
+    """A journal that stores write errors in ``lost`` instead of raising, so an undo can go on."""
+
+    def __init__(self, directory: Path, clock: Clock) -> None:
+        self.lost = ""
+        self._opened = False
+        try:
+            super().__init__(directory, clock)
+            self._opened = True
+        except (JournalError, OSError) as error:
+            self.lost = str(error)
+
+    def write(self, step: str, **data: Any) -> Entry:
+        """Append one entry, unless an earlier write has failed."""
+        if not self.lost:
+            try:
+                return super().write(step, **data)
+            except (JournalError, OSError) as error:
+                self.lost = str(error)
+        return Entry(seq=-1, wall=0.0, at=0.0, step=step, data=data, hash="")
+
+    def close(self) -> None:
+        """Close the file if it was opened."""
+        if self._opened:
+            super().close()
+
+
+@dataclass(frozen=True, slots=True)
+class Recovering:
+    """Reverts the faults that are still active on one site, for ``blackstart recover``.
+
+    - ``drills``: the directory of journals.
+    - ``leases``: the directory with this machine's locks and its list of open drills.
+    - ``note``: displays a message; an ``OSError`` from it does not stop the undo.
+    - ``owner``: the uid of the inventory's owner, whose drills are trusted.
+    """
+
+    site: Site
+    drills: Path
+    leases: Path
+    note: Callable[[str], None]
+    owner: int | None = None
+
+    def run(self) -> tuple[Recovered, ...]:
+        """Revert and confirm every open fault; a failure does not stop the next one.
+
+        A damaged journal is skipped, and ``find_open_faults`` reports it. Raises ``Refusal`` while
+        a drill is running on this site.
+        """
+        name, since = self.site.inventory.site, self.site.made_at
+        locked = hold_site_lock(name, "recover", self.site.clock, self.leases)
+        with locked if can_lock_site(name, self.leases) else nullcontext():
+            waiting = find_open_faults(self.drills, name, self.leases, since=since).open
+            try:
+                return tuple(self._recover_fault(fault) for fault in waiting)
+            finally:
+                unregister_closed_drills(self.leases, name, since)
+                self._end_silences()
+
+    def _end_silences(self) -> None:
+        reader = self.site.monitors
+        if reader is not None and self.site.inventory.monitors.silence:
+            for _, _, text in end_silences(reader, reader.servers()):
+                if text:
+                    self._show_message(text)
+
+    def _recover_fault(self, fault: OpenFault) -> Recovered:
+        """Revert one fault, and record the result in its journal.
+
+        A fault that an untrusted user registered is refused, because its undo would run commands on
+        the site's hosts.
+        """
+        if not self._is_trusted_user(fault.listed_by):
+            drills = shlex.quote(str(fault.journal.parent.parent))
+            why = (
+                f"this fault was registered by user id {fault.listed_by}, who is not you, root or "
+                "the inventory's owner; if you trust that user, run: "
+                f"{blackstart_command('recover', drills=drills)}"
+            )
+            return Recovered(fault, Proof(False, why))
+        with closing(BestEffortJournal(fault.journal.parent, self.site.clock)) as journal:
+            self._show_message(f"reverting {fault.plan.fault} on {fault.plan.target}")
+            journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
+            proof = self._revert_plan(fault.plan, journal)
+            journal.write("recover.ended", holds=proof.holds, detail=proof.detail)
+        return Recovered(fault, proof, journal.lost)
+
+    def _is_trusted_user(self, user: int | None) -> bool:
+        who = sudo_caller()
+        return user in (None, 0, os.geteuid(), self.owner, who.uid if who else None)
+
+    def _show_message(self, text: str) -> None:
+        with suppress(OSError):  # a closed pipe or terminal
+            self.note(text)
+
+    def _revert_plan(self, plan: FaultPlan, journal: Journal) -> Proof:
+        try:
+            reverter = adapt_to_target(reverter_of(plan), self.site)
+            if restore_steps(plan.undo):  # the owner may have repaired what did not start
+                reset_attempts(self.site, undo_host(plan))
+            return Rollback(self.site, journal, self._show_message).revert(plan, reverter)
+        except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
+            return Proof(
+                False,
+                f"the plan in the drill journal lacks data needed to undo the fault ({error!r})",
+            )
+        except Exception as error:  # the next fault must still be reverted
+            return Proof(False, f"{type(error).__name__}: {error}")
+
+    def leftover_deadman_files(self) -> dict[str, tuple[str, ...]]:
+        """Return the dead-man timer files and units that are left on each host.
+
+        This looks at the hosts themselves, not at journals. A host that cannot be read maps to its
+        error. Hosts with ``ssh: none`` cannot have a timer and are skipped. Hosts are read 16 at a
+        time with a 25 s timeout, because many hang after a power loss.
+        """
+        inventory = self.site.inventory
+        names = (*inventory.nodes, *inventory.guests)
+        hosts = [name for name in names if inventory.ssh_of(name) is not None]
+        answers = gather(
+            {host: partial(self.site.deadmen.traces, host) for host in hosts},
+            workers=WORKERS,
+            timeout_s=TRACES_S * math.ceil(len(hosts) / WORKERS),
+        )
+        found = {
+            host: (f"could not be checked: {left}",) if isinstance(left, DriverError) else left
+            for host, left in answers.items()
+        }
+        return {host: left for host, left in found.items() if left}

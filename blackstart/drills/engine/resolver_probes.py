@@ -1,0 +1,243 @@
+"""Probe the site's undeclared resolvers during a drill, to measure for how long DNS is away.
+
+A resolver that does not answer this computer before the fault is left to the hosts' lookups.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import cached_property
+
+from blackstart.drills.engine.pod_probes import with_probed_times
+from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drivers.base import Site
+from blackstart.model.address_map import AddressMap
+from blackstart.model.differences import tolerates
+from blackstart.model.families import address_or_none
+from blackstart.model.inventory import Inventory
+from blackstart.model.questions import RESOLVER, Question
+from blackstart.model.samples import Series, longest_silence_s, outages, why_samples_are_unreliable
+from blackstart.model.service_outages import HostOutages, ResolverOutage
+from blackstart.model.subjects import behind_jump_hosts
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.observe.hoststate.clients.site import site_resolvers
+from blackstart.observe.hoststate.kubernetes.views import with_guests
+from blackstart.observe.hoststate.machines import site_map
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.probes.base import ProbeResult
+from blackstart.observe.probes.dns import ResolverProbe
+from blackstart.observe.probes.runner import ProbeRunner
+
+DNS_PORT = 53
+RATE_HZ = 1.0
+GRACE_S = 5.0
+"""The shortest wait for a resolver after the hosts are back."""
+
+
+def find_resolvers(
+    inventory: Inventory, states: Mapping[str, HostState], local: Iterable[str] = ()
+) -> dict[str, str]:
+    """Return a name to query for each address at which a machine of the site resolves names.
+
+    ``local`` are this computer's resolvers. Declared servers have their own probes.
+    """
+    if not inventory.compare.requests or DNS_PORT in inventory.compare.exclude_ports:
+        return {}
+    names = dict.fromkeys(local, "")
+    for state in (own for host in states.values() for own in with_guests(host)):
+        configured = dict.fromkeys(state.name_servers.value or (), "")
+        for address, name in (configured | _own_servers(state) | site_resolvers(state)).items():
+            names[address] = names.get(address) or name
+    declared = inventory.dns.servers.values() if inventory.dns and inventory.dns.names else ()
+    for server in declared:
+        names.pop(str(server.address), None)
+    machines = site_map(inventory, states)
+    default = f"{next(iter(inventory.nodes))}.{inventory.domain}"
+    return {
+        address: name or default
+        for address, name in sorted(names.items())
+        if _is_directly_reachable(address, machines, inventory)
+    }
+
+
+def _own_servers(state: HostState) -> dict[str, str]:
+    """Return a name for each of a host's DNS servers that has answered this computer."""
+    return {
+        exchange.question.address: exchange.question.name
+        for exchange in (state.answers.value or {}).values()
+        if exchange.question.outside and exchange.question.port == DNS_PORT
+        if exchange.answer.result == "NOERROR" and not exchange.question.rate_limited
+    }
+
+
+def _is_directly_reachable(text: str, machines: AddressMap, inventory: Inventory) -> bool:
+    """Return whether an address leads from here to the site. Behind a tunnel, it may not."""
+    address, machine = address_or_none(text), machines.machine_at(text)
+    node = inventory.nodes.get(machines.node_of(machine or ""))
+    if address is None or node is None or address.is_link_local:
+        return False
+    return not node.address.is_loopback and str(node.address) not in behind_jump_hosts(inventory)
+
+
+async def _responding(probes: Sequence[ResolverProbe]) -> list[ResolverProbe]:
+    queries = (probe.probe_once() for probe in probes)
+    results = zip(probes, await asyncio.gather(*queries, return_exceptions=True), strict=True)
+    return [probe for probe, result in results if isinstance(result, ProbeResult) and result.ok]
+
+
+@dataclass
+class ResolverProbes:
+    """Times the resolvers that the hosts with these ``states`` run or use, and this computer's."""
+
+    site: Site
+    states: Mapping[str, HostState]
+    _runner: ProbeRunner | None = None
+    _series: tuple[Series, ...] = ()
+    _addresses: Collection[str] = ()
+    _lost: list[str] = field(default_factory=list)
+
+    @cached_property
+    def _machines(self) -> AddressMap:
+        return site_map(self.site.inventory, self.states)
+
+    def _machine_at(self, address: str) -> str:
+        return self._machines.machine_at(address) or address
+
+    def start(self) -> None:
+        """Begin to query each resolver once a second. This does nothing on twins or in memory."""
+        site = self.site
+        if site.twin or site.simulated or not self.states:
+            return
+        here = site.circumstances.describe_local_machine().value
+        self._addresses = names = find_resolvers(
+            site.inventory, self.states, here.resolvers if here else ()
+        )
+        timeout_s = site.inventory.probing.timeout
+        probes = [
+            ResolverProbe(f"dns {address}", address, address, name, timeout_s, DNS_PORT)
+            for address, name in names.items()
+        ]
+        if probes and (probes := asyncio.run(_responding(probes))):
+            self._runner = ProbeRunner(probes, site.clock, RATE_HZ)
+            self._runner.start()
+            self._wait_for(self._runner, dict.fromkeys(self._runner.subjects(), 0.0))
+
+    def _wait_for(self, runner: ProbeRunner, deadlines: Mapping[str, float]) -> list[str]:
+        """Return the addresses that do not respond by their deadlines."""
+        clock = self.site.clock
+        earliest = clock.monotonic() + GRACE_S
+        while True:
+            silent = [address for address in deadlines if runner.held(address) is None]
+            if all(clock.monotonic() >= max(deadlines[address], earliest) for address in silent):
+                return silent
+            clock.sleep(0.1)
+
+    def wait(self, records: Mapping[str, HostRecord], deadlines: Mapping[str, float]) -> None:
+        """Wait for the resolvers whose loss no host reports, until their machines' deadlines."""
+        if self._runner is None:
+            return
+        inventory, wall = self.site.inventory, self.site.clock.wall()
+        silent = [own for own in self._runner.subjects() if self._runner.held(own) is None]
+        explained = {*self._explained_machines(records)} if silent else set()
+        awaited = {
+            address: deadlines.get(machine, deadlines.get(self._machines.node_of(machine), 0.0))
+            for address in silent
+            if (machine := self._machine_at(address)) not in explained
+            if not tolerates(inventory, wall, f"hosts/{machine}/resolver")
+        }
+        # This name needs no upstream server, so an outage of the internet cannot fail the drill.
+        self._lost = [
+            address
+            for address in self._wait_for(self._runner, awaited)
+            if not self.site.names.ask(address, "localhost").known
+        ]
+        self.stop()
+        broken = {series.subject for series in self._series if series.broken}
+        self._lost = sorted({*self._lost} - broken)
+
+    def _explained_machines(self, records: Mapping[str, HostRecord]) -> Iterator[str]:
+        """Yield the machines whose DNS a comparison has found down, even if that is tolerated."""
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+        for host, record in records.items():
+            result = record.assess(self.site.inventory, host, today)
+            if record.before and not result:
+                yield from (
+                    host,
+                    *(name for name, node in self._machines.nodes.items() if node == host),
+                )
+            for entry in result.coverage.missing if result else ():
+                if entry.question is Question.GUESTS or entry.name.startswith(RESOLVER):
+                    yield entry.name.removeprefix(RESOLVER)
+                elif entry.question is Question.DNS:
+                    yield entry.guest or host
+
+    def stop(self) -> None:
+        """Stop querying. Later calls do nothing."""
+        if self._runner is not None:
+            self._series = tuple(map(_without_lost_datagrams, self._runner.stop()))
+            self._runner = None
+
+    def judge(self) -> Iterator[Judgement]:
+        """Yield a failure for each resolver that only this computer has lost."""
+        for address in self._lost:
+            machine = self._machine_at(address)
+            yield Judgement(
+                name="names-resolve",
+                target=machine,
+                verdict=Verdict.FAIL,
+                reason=f"the resolver {machine} ({address}) answered this computer before the "
+                "fault, and no longer does",
+                evidence=(f"to tolerate this, use the path 'hosts/{machine}/resolver'",),
+            )
+
+    def add_to(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[HostOutages]:
+        """Add each resolver in a guest to its node's outages, so that the recovery includes it."""
+        probed = (
+            series.model_copy(update={"subject": f"{node} {RESOLVER}{machine}"})
+            for series in self._series
+            if (node := self._machines.nodes.get(machine := self._machine_at(series.subject)))
+        )
+        return with_probed_times([*hosts], probed, began_at)
+
+    def outages(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[ResolverOutage]:
+        """Yield each resolver's result. ``hosts`` supply the deliberate downtime of its node."""
+        excluded_s = {host.host: host.excluded_s for host in hosts}
+        probed = {series.subject: series for series in self._series}
+        for address in self._addresses:
+            machine = self._machine_at(address)
+            record = ResolverOutage(machine=machine, address=address, result="untimed")
+            if address in self._lost:
+                record = record.model_copy(update={"result": "lost"})
+            elif address in probed:
+                counted_from = began_at + excluded_s.get(self._machines.node_of(machine), 0.0)
+                record = _with_times(record, probed[address], counted_from)
+            yield record
+
+
+def _without_lost_datagrams(series: Series) -> Series:
+    """Remove each single failure between two responses, because UDP may lose a query."""
+    flags = [False, *(sample.ok for sample in series.samples), False]
+    neighbours = zip(flags, series.samples, flags[2:], strict=False)
+    samples = tuple(
+        sample for before, sample, after in neighbours if sample.ok or not (before and after)
+    )
+    return series.model_copy(update={"samples": samples, "asked": None})
+
+
+def _with_times(record: ResolverOutage, series: Series, counted_from: float) -> ResolverOutage:
+    samples = series.samples
+    if not (samples and samples[-1].ok) or series.broken:
+        return record
+    periods = outages(samples, longest_silence_s(series.period_s))
+    bounds = [(own.lower_s, own.upper_s) for own in periods if own.upper_s is not None]
+    if bounds and (ended_at := periods[-1].ended_at) is not None:
+        times = {"away_s": max(bounds), "back_s": round(max(ended_at - counted_from, 0.0), 1)}
+        return record.model_copy(update={"result": "back", **times})
+    if periods or why_samples_are_unreliable(
+        series, samples[0].at, samples[-1].at + series.period_s
+    ):
+        return record
+    return record.model_copy(update={"result": "steady"})

@@ -1,0 +1,150 @@
+"""Roll back one fault: send the undo, confirm it, disarm the dead-man timer, close the fault.
+
+Both drills and ``blackstart recover`` use this. The undo is sent before anything is written or
+displayed, and write errors never prevent retries or confirmation. A fault is closed only when its
+undo is confirmed *and* its dead-man timer is fully removed; until then further drills are refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from blackstart.drills.faults.base import FaultPlan, Proof, Reverter
+from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.restore.judge import side_effects
+from blackstart.drills.faults.restore.status import describe_started
+from blackstart.drills.faults.restore.steps import restore_steps
+from blackstart.drills.safety.open_faults import CLOSED
+from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drivers.base import Site
+from blackstart.errors import JournalError, Unreachable, describe_error
+
+RESTORED = "fault.restored"
+REVERT_ATTEMPTS = 3
+REVERT_PAUSE_S = 2.0
+
+
+class Steps(Protocol):
+    """Anything that records journal entries: a ``Journal`` or a ``DrillLog``."""
+
+    def write(self, step: str, **data: Any) -> object:
+        """Record one journal entry. Raises ``JournalError`` if that fails."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rollback:
+    """Reverts the fault of one plan, and records every step."""
+
+    site: Site
+    journal: Steps
+    note: Callable[[str], None]
+
+    def revert(self, plan: FaultPlan, reverter: Reverter) -> Proof:
+        """Send the undo, confirm that it worked, and close the fault."""
+        return self.confirm_and_close(plan, reverter, self.send(plan, reverter))
+
+    def send(self, plan: FaultPlan, reverter: Reverter) -> str:
+        """Run the plan's undo; return the last error message, or "" on success.
+
+        A failed undo is tried up to three times in quick succession, because every second prolongs
+        the outage. An unreachable host is not retried here: ``confirm_and_close`` waits for it,
+        and its dead-man timer may have reverted the fault already.
+        """
+        wrong = ""
+        for attempt in range(1, REVERT_ATTEMPTS + 1):
+            if attempt > 1:
+                self.site.clock.sleep(REVERT_PAUSE_S)
+            try:
+                reverter.revert(self.site, plan)
+            except Exception as error:  # even a bug must not stop the retries
+                wrong = f"; the undo failed with: {describe_error(error)}"
+                self._try_write("fault.revert-failed", attempt=attempt, error=describe_error(error))
+                if isinstance(error, Unreachable):
+                    break
+            else:
+                return ""
+        return wrong
+
+    def confirm_and_close(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Proof:
+        """Confirm that the undo worked, repeating it at most twice, and close the fault.
+
+        ``wrong`` is the error message that ``send`` returned. Raises ``JournalError`` if the fault
+        is reverted but the closing journal entry cannot be written.
+        """
+        named = {"fault": plan.fault, "target": plan.target}
+        last = self._check_reverted(plan, reverter, wrong)
+        for attempt in range(1, REVERT_ATTEMPTS + 1):
+            if attempt > 1:
+                self.site.clock.sleep(REVERT_PAUSE_S)
+                last = self._check_reverted(plan, reverter, self.send(plan, reverter))
+            self._try_write(
+                "fault.revert-tried", attempt=attempt, holds=last.holds, detail=last.detail
+            )
+            if last.holds:
+                break
+            if attempt < REVERT_ATTEMPTS:
+                self._try_show(
+                    Note(
+                        f"the revert is not confirmed yet, retrying: {last.detail}",
+                        NoteKind.REVERT_PENDING,
+                    )
+                )
+        self._try_show(last.detail)
+        self._report_started(plan)
+        if not last.holds:
+            self._try_write("fault.revert-unproven", **named, reason=last.detail)
+            return last
+        self._try_write("fault.revert-proven", **named, proof=last.detail)
+        return self.disarm_and_close(plan, "reverted")
+
+    def _report_started(self, plan: FaultPlan) -> None:
+        """Name the services that should have returned by themselves, and that the undo started."""
+        is_expected = plan.fault == "service-stop"
+        steps = side_effects(plan) if is_expected else restore_steps(plan.undo)
+        if started := describe_started(self.site, undo_host(plan), steps):
+            self._try_write(RESTORED, services=started)
+            self._try_show(Note(f"the undo has restarted {', '.join(started)}", NoteKind.NOTICE))
+
+    def _check_reverted(self, plan: FaultPlan, reverter: Reverter, wrong: str) -> Proof:
+        try:
+            proof = reverter.prove_reverted(self.site, plan)
+        except Exception as error:
+            return Proof(False, f"{describe_error(error)}{wrong}")
+        return proof if proof.holds else Proof(False, f"{proof.detail}{wrong}")
+
+    def disarm_and_close(self, plan: FaultPlan, how: str) -> Proof:
+        """Remove the dead-man timer and close the fault in the journal.
+
+        ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
+        cannot be written.
+        """
+        named = {"fault": plan.fault, "target": plan.target}
+        if plan.deadman is not None:
+            try:
+                left = self.site.deadmen.disarm(plan.deadman)
+            except Exception as error:
+                left = (f"unknown ({describe_error(error)})",)
+            self._try_write("deadman.disarmed", id=plan.deadman.id, left=left)
+            if left:
+                where = plan.deadman.host
+                return Proof(
+                    False,
+                    f"{where}: the dead-man timer was not fully removed; remaining: "
+                    f"{', '.join(left)}",
+                )
+        self.journal.write(CLOSED, **named, how=how)
+        outcome = "was never injected" if how == "untouched" else "was reverted"
+        return Proof(True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind")
+
+    def _try_write(self, step: str, **data: Any) -> None:
+        """Write a journal entry, ignoring errors so that the undo continues."""
+        with suppress(JournalError):
+            self.journal.write(step, **data)
+
+    def _try_show(self, text: str) -> None:
+        """Display a message, ignoring errors such as a closed terminal."""
+        with suppress(Exception):
+            self.note(text)

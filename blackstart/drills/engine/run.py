@@ -1,0 +1,688 @@
+"""Run the phases of a drill in order, journalling the start and end of each.
+
+The phases are guard, baseline, arm, inject, revert, recover and judge. Reverts always run, and one
+that fails does not stop the others (as in teuthology's ``run_tasks.py``). Checking the steady state
+before, during and after comes from the Chaos Toolkit, but here a failed experiment never skips the
+rollback. The undo is sent before any error is written or displayed.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from dataclasses import replace
+
+from blackstart.drills.engine.automounts import AutomountProbes
+from blackstart.drills.engine.clock import (
+    Condition,
+    DrillAborted,
+    InterruptibleClock,
+    NeverDownCondition,
+    SingleRetryClock,
+)
+from blackstart.drills.engine.consoles import Consoles
+from blackstart.drills.engine.floating import with_floating_addresses
+from blackstart.drills.engine.forecasting import score_forecast
+from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
+from blackstart.drills.engine.judging import InvariantEvaluator
+from blackstart.drills.engine.last_reads import LastReads
+from blackstart.drills.engine.lease_watch import LeaseWatch
+from blackstart.drills.engine.log import DrillLog
+from blackstart.drills.engine.memory_watch import MemoryWatch
+from blackstart.drills.engine.pod_probes import PodProbes
+from blackstart.drills.engine.preflight import Admitted, stop_conditions, with_test_leases
+from blackstart.drills.engine.reminder import Reminder, describe_wait_condition
+from blackstart.drills.engine.resolver_probes import ResolverProbes
+from blackstart.drills.engine.rollback import Rollback
+from blackstart.drills.engine.scenario_lint import call_condition
+from blackstart.drills.engine.steady_state import RecoveryWait, find_guests_left_stopped
+from blackstart.drills.engine.undeclared import compared_guests, migrated_guests
+from blackstart.drills.faults.base import (
+    AFFECTED,
+    PLAN,
+    FaultPlan,
+    Healing,
+    Lasting,
+    Proof,
+    Reversibility,
+    Stop,
+    Unobserved,
+)
+from blackstart.drills.faults.power_loss import PowerLoss
+from blackstart.drills.faults.restore.judge import (
+    NotReturned,
+    prove_side_effects_ended,
+    require_still_running,
+    side_effects,
+)
+from blackstart.drills.faults.restore.stopped import suspend_restart_policies
+from blackstart.drills.invariants.base import DrillEvidence, Invariant
+from blackstart.drills.safety.deadman import RETRY_S, Renewal
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.terms import Note, NoteKind, Terms
+from blackstart.drivers.base import Site
+from blackstart.drivers.time import wait_for
+from blackstart.model import service_outages
+from blackstart.model.facts import SiteFacts
+from blackstart.model.fault_table import kind_of
+from blackstart.model.quantities import format_duration
+from blackstart.model.reasons import Reason
+from blackstart.model.subjects import subjects_of
+from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.observe.monitors.compare import Outage
+from blackstart.pace import paced
+from blackstart.runtime.invocation import blackstart_command
+
+NOTE = "scenario.note"
+HOLD_SLACK_S = 1.0
+"""Lets a scenario hold a fault for exactly its ``max_duration``."""
+TWIN_GRACE_S = paced(90.0)
+"""Added to each budget on twins, so that a tight objective does not fail a slow copy."""
+
+
+class Run:
+    """Executes one admitted drill, from recording its undo to the final journal entry.
+
+    ``clock`` must be the clock that ``site`` uses.
+    """
+
+    def __init__(
+        self,
+        site: Site,
+        terms: Terms,
+        clock: InterruptibleClock,
+        admitted: Admitted,
+        log: DrillLog,
+    ) -> None:
+        self._clock = clock
+        self._failover = admitted.states.watch_failover(admitted.plan, admitted.watch.session)
+        inventory = with_floating_addresses(site.inventory, self._failover.clusters)
+        self._site = replace(site, inventory=inventory)
+        self._terms = terms
+        self._fault, self._plan = admitted.fault, admitted.plan
+        self._leases = LeaseWatch(site, admitted.plan)
+        self._follow_ups = admitted.then
+        self._before, self._watch = admitted.before, admitted.watch
+        self._automounts = AutomountProbes(admitted.watch.session, admitted.plan)
+        self._states, self._suites = admitted.states, admitted.suites
+        self._monitors = admitted.monitors
+        self._services_back_s = 0.0
+        self._forecaster = admitted.forecaster
+        self._log = log
+        self._halted, self._recorded = stop_conditions(site, terms, log)
+        self._hold_s = admitted.hold_s
+        self._began_at = 0.0
+        self._active_at = 0.0
+        self._block_began_at = 0.0
+        self._began_wall = 0.0
+        self._ended_at = 0.0
+        self._fault_duration_s: float | None = None
+        self._off_s = admitted.plan.planned_downtime_s
+        self._planned = False
+        self._injecting = False
+        self._must_judge_side_effects = False
+        self._errors: list[BaseException] = []
+        self._missing: tuple[str, ...] = ()
+        self._stopped_guests: tuple[str, ...] = ()
+        self._fault_context = ExitStack()
+        self._consoles = Consoles(site, log, clock.inner)
+        self._memory = MemoryWatch(site, admitted.plan, log)
+        records = admitted.states.records.items()
+        baselines = {name: record.before for name, record in records if record.before}
+        self._pods, self._resolvers = PodProbes(site, baselines), ResolverProbes(site, baselines)
+
+    # -- the fault ------------------------------------------------------------------
+
+    def inject(self) -> None:
+        """Arm the dead-man timer, inject the faults, and confirm that they took effect."""
+        fault, plan = self._fault, self._plan
+        named = {"fault": plan.fault, "target": plan.target}
+        self._failover.start()
+        self._memory.start()
+        self._pods.start()
+        self._resolvers.start()
+        self._arm(plan)
+        with self._log.phase("inject", f"{fault.name} {fault.target}"):
+            after = (down for _, later in self._follow_ups.planned for down in later.nodes_down)
+            self._consoles.start_recording((*plan.nodes_down, *after))
+            self._began_at = self._clock.monotonic()
+            self._began_wall = self._clock.wall()
+            self._log.write("fault.injecting", **named)
+            self._injecting = True
+            suspend_restart_policies(self._site, plan)
+            fault.inject(self._site, plan)
+            self._log.write("fault.injected", **named)
+            self._automounts.mark_down()
+            proof = fault.prove_active(self._site, plan)
+            self._active_at = self._clock.monotonic()
+            step = "fault.active" if proof.holds else "fault.inactive"
+            self._log.write(step, **named, proof=proof.detail)
+            is_urgent = isinstance(proof, PowerLoss) and proof.reason is not None
+            self._log.note(Note(proof.detail, NoteKind.NOTICE if is_urgent else NoteKind.DETAIL))
+            if isinstance(proof, PowerLoss):
+                self._off_s = proof.off_s
+            if isinstance(proof, PowerLoss) and proof.reason is not None:
+                is_failure = proof.reason.verdict == Verdict.FAIL
+                record = self._log.record_failure if is_failure else self._log.record_unproven
+                record(proof.reason, plan.target, proof.detail)
+            elif not proof.holds:
+                start = "" if isinstance(proof, Unobserved) else "the fault had no effect: "
+                reason = start + proof.detail
+                self._log.record_unproven(Reason.NO_EFFECT, self._fault.target, reason)
+            elif isinstance(proof, Stop) and proof.stop_s is None:
+                self._log.record_failure(Reason.NOT_OFF, plan.target, proof.detail)
+            elif isinstance(proof, Stop):
+                self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
+            if proof.holds:
+                self._leases.read_leases()
+
+        then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._follow_ups.planned)
+        if proof.holds and then:
+            with self._log.phase("follow", then):
+                active_at = self._clock.monotonic()
+                # A server that is yet to restart would answer from its old state.
+                if not isinstance(fault, Healing) or self._judge_healing(fault):
+                    self._follow_ups.inject(self._watch.session, active_at)
+        self._block_began_at = self._clock.monotonic()
+
+    def _arm(self, plan: FaultPlan) -> None:
+        """Write the undo to the journal, and arm the dead-man timer."""
+        with self._log.phase("arm", "recording the undo steps before injecting the fault"):
+            self._planned = True
+            self._log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
+            require_still_running(self._site, plan)
+            self._fault_context.enter_context(
+                self._clock.watching_abort_conditions(*self._abort_conditions(plan))
+            )
+            self._clock.raise_if_aborted()
+
+    def _abort_conditions(self, plan: FaultPlan) -> list[Condition]:
+        """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
+        conditions = [self._halted, self._recorded, self._consoles.abort_if_boot_stuck]
+        # A cold start takes everything down on purpose, with the consent of every machine.
+        spared = {} if kind_of(plan.fault).takes_all_down else self._site.inventory.never_down
+        for name, declared in spared.items():
+            conditions.append(NeverDownCondition(name, declared, self._watch.session, self._clock))
+        if plan.deadman is not None:
+            conditions.append(self._arm_deadman(plan))
+        return conditions
+
+    def _arm_deadman(self, plan: FaultPlan) -> Condition:
+        """Arm the dead-man timer, keep renewing it, and return a check for its firing."""
+        deadman = plan.deadman
+        assert deadman is not None
+        self._log.write("deadman.arming", id=deadman.id, host=deadman.host)
+        # The timer would retry forever an action for another host, such as a stopped guest.
+        own = [action for action in plan.undo if action.on(deadman.host) == deadman.host]
+        self._site.deadmen.arm(deadman, own)
+        self._log.write("deadman.armed", id=deadman.id, lease_s=deadman.lease_s)
+        clock = self._clock
+        renewal = Renewal(self._site.deadmen, deadman, clock.inner, clock.is_hung)
+        self._fault_context.enter_context(self._site.every(renewal.period_s, renewal.renew))
+        self._fault_context.enter_context(self._site.every(RETRY_S, renewal.retry))
+
+        def abort_if_fired() -> DrillAborted | None:
+            trouble = renewal.trouble()
+            return DrillAborted(Reason.DEAD_MAN, deadman.host, trouble) if trouble else None
+
+        return abort_if_fired
+
+    def hold(self, seconds: float) -> None:
+        """Keep the fault active for this many seconds. Raises ``DrillAborted``."""
+        if seconds > self._consented_time_left_s():
+            raise self._beyond_consent()
+        with self._log.phase("hold", f"{seconds:.0f} s"):
+            self._clock.sleep(seconds)
+
+    def hold_for_duration(self) -> None:
+        """Keep an effective fault active for the rest of its duration. Raises ``DrillAborted``."""
+        left_s = self._active_at + self._hold_s - self._clock.monotonic()
+        if left_s > 0 and not self._log.verdicts:
+            with self._log.phase("hold", f"{left_s:.0f} s"):
+                self._clock.sleep(left_s)
+
+    def _consented_time_left_s(self) -> float:
+        """Return the seconds that are left of the ``max_duration`` in the target's consent."""
+        consent = self._site.inventory.may_break(self._plan.target).get(self._plan.fault)
+        if consent is None or consent.max_duration is None:
+            return math.inf
+        ends_at = self._block_began_at + consent.max_duration + HOLD_SLACK_S
+        return ends_at - self._clock.monotonic()
+
+    def _beyond_consent(self) -> DrillAborted:
+        target = self._plan.target
+        reason = (
+            f"the scenario would keep {self._plan.fault} active for longer than {target} allows; "
+            "raise `max_duration:` in its consent"
+        )
+        return DrillAborted(Reason.SCENARIO, target, reason)
+
+    def check_fault_still_active(self) -> None:
+        """At the end of the ``fault`` block, check that the fault was still active.
+
+        For a fault from which the site must recover by itself, check that it has. Raises
+        ``DrillAborted`` if an abort condition is met.
+        """
+        self._clock.raise_if_aborted()
+        if self._log.verdicts:
+            return
+        if isinstance(self._fault, Healing):
+            self._judge_healing(self._fault)
+        self._leases.read_guests()
+        proof = self._check_still_active(self._plan)
+        if proof is None:
+            return
+        is_judged = isinstance(self._fault, Healing) or not side_effects(self._plan)
+        self._must_judge_side_effects = proof.holds and not is_judged
+        self._log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
+        if not proof.holds:
+            reason = f"the fault ended earlier than planned: {proof.detail}"
+            self._log.record_unproven(Reason.DID_NOT_LAST, self._fault.target, reason)
+
+    def _judge_healing(self, fault: Healing) -> bool:
+        """Wait for the target to recover by itself, and return whether it did."""
+        waiting = f"waiting for {self._fault.target} to recover by itself, before the undo"
+        self._log.note(Note(waiting, NoteKind.WAITING))
+        proof = fault.prove_healed(self._site, self._plan)
+        if proof.holds and side_effects(self._plan):
+            others = prove_side_effects_ended(self._site, self._plan)
+            proof = proof if others.holds else others
+        # A dead-man timer that fired meanwhile would look like a recovery.
+        self._clock.raise_if_aborted()
+        self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
+        return self._record_healing(proof)
+
+    def _record_healing(self, proof: Proof) -> bool:
+        self._log.note(proof.detail)
+        if isinstance(proof, Unobserved):
+            self._log.record_unproven(Reason.NOT_RECOVERED, self._fault.target, proof.detail)
+        elif isinstance(proof, NotReturned):
+            for key, reason in proof.causes.items():
+                self._log.record_judgement(
+                    Judgement(
+                        name=Reason.NOT_HEALED,
+                        target=self._fault.target,
+                        verdict=Verdict.FAIL,
+                        reason=reason,
+                        evidence=(f"{AFFECTED}: {key}",),
+                    )
+                )
+        elif not proof.holds:
+            reason = f"the target did not recover by itself: {proof.detail}"
+            self._log.record_failure(Reason.NOT_HEALED, self._fault.target, reason)
+        return proof.holds
+
+    def _check_still_active(self, plan: FaultPlan) -> Proof | None:
+        """Check that the fault is still active; return ``None`` for one that ends by itself."""
+        twice = replace(self._site, clock=SingleRetryClock(self._clock))
+        if isinstance(self._fault, Lasting):
+            return self._fault.prove_lasting(twice, plan)
+        if plan.reversibility is not Reversibility.REVERSIBLE:
+            return None
+        return self._fault.prove_active(twice, plan)
+
+    def record_error(self, error: BaseException) -> None:
+        """Store an error raised during the fault, to be reported after the undo is sent."""
+        self._errors.append(error)
+
+    def _report_errors(self) -> None:
+        """Turn the stored errors into judgements, so that the drill cannot pass."""
+        while self._errors:
+            judgement = self._judgement_for_error(self._errors[0])
+            self._log.note(f"{judgement.name}: {judgement.reason}")
+            self._log.note_traceback(self._errors[0])
+            self._log.record_judgement(judgement)
+            del self._errors[0]
+
+    def _judgement_for_error(self, error: BaseException) -> Judgement:
+        name, target, verdict = Reason.SCENARIO, self._fault.target, Verdict.UNPROVEN
+        reason = f"{type(error).__name__}: {error}"
+        if isinstance(error, AssertionError):
+            verdict, reason = Verdict.FAIL, str(error) or "an assertion of the scenario failed"
+        elif isinstance(error, DrillAborted):
+            name, target, reason = error.name, error.target, str(error)
+            verdict = Verdict.FAIL if error.harm else Verdict.UNPROVEN
+        return Judgement(name=name, target=target, verdict=verdict, reason=reason)
+
+    def roll_back(self) -> None:
+        """Revert the faults, confirm the result, and remove the dead-man timer.
+
+        The first fault's undo is sent before any output and before waiting for follow-up faults. If
+        interrupted, this may be called again.
+        """
+        plan, log = self._plan, self._log
+        log.rolling_back = True
+        rollback = Rollback(self._site, log, log.note)
+        # The dead-man timer is renewed until the end, but nothing may abort a revert.
+        with self._clock.watching_abort_conditions():
+            held_s = self._deliberate_downtime_s(plan)
+            if self._must_judge_side_effects:
+                self._must_judge_side_effects = False
+                self._judge_side_effects_of_stop(rollback)
+            wrong = rollback.send(plan, self._fault) if self._injecting else ""
+            if self._fault_duration_s is None:
+                self._fault_duration_s = held_s
+                log.write("fault.held", withheld_s=round(held_s, 3))
+            self._report_errors()
+            # Restart stuck boots only now, when what they were missing may be back.
+            with self._clock.watching_abort_conditions(self._restart_stuck_boots):
+                self._follow_ups.roll_back(rollback)
+                if not self._injecting:
+                    proof = rollback.disarm_and_close(plan, "untouched")
+                else:
+                    with log.phase("revert", f"undo {plan.fault} on {plan.target}"):
+                        proof = rollback.confirm_and_close(plan, self._fault, wrong)
+        self._fault_context.close()
+        self._planned = False
+        if not proof.holds:
+            reason = (
+                "the revert could not be confirmed, so the fault stays open in the drill "
+                f"journal: {proof.detail}"
+            )
+            log.record_failure(Reason.NOT_REVERTED, plan.target, reason)
+
+    def _judge_side_effects_of_stop(self, rollback: Rollback) -> None:
+        """Start only what the fault stopped on purpose, and wait for the rest to follow."""
+        others = side_effects(self._plan)
+        own = replace(
+            self._plan, undo=tuple(step for step in self._plan.undo if step not in others)
+        )
+        try:
+            rollback.send(own, self._fault)
+            waiting = "waiting for the service to start, and for what stopped with it to follow"
+            self._log.note(Note(waiting, NoteKind.WAITING))
+            if self._fault.prove_reverted(self._site, own).holds:
+                with self._clock.watching_abort_conditions(self._halted):
+                    self._record_healing(prove_side_effects_ended(self._site, self._plan))
+        except Exception as error:  # the rest of the undo must still run
+            self.record_error(error)
+
+    def _restart_stuck_boots(self) -> None:
+        """Power-cycle the machines that are stuck in boot.
+
+        It is registered as an abort condition only so that it is polled; it never aborts.
+        """
+        self._consoles.power_cycle_stuck_machines()
+
+    def _deliberate_downtime_s(self, plan: FaultPlan) -> float:
+        """Return the seconds of deliberate downtime, which budgets do not count."""
+        if plan.reversibility is Reversibility.REVERSIBLE and self._injecting:
+            return self._clock.monotonic() - self._began_at
+        return self._off_s
+
+    def hold_until(self, over: Callable[[], object], seconds: float) -> None:
+        """Keep the fault active until ``over()`` is true, for at most ``seconds``.
+
+        Raises ``DrillAborted`` if an abort condition is met.
+        """
+        remind = Reminder(self._clock, self._log.note)
+
+        def poll() -> bool | None:
+            if call_condition(over):
+                return True
+            if self._consented_time_left_s() < 0:
+                raise self._beyond_consent()
+            remind(Note(f"still waiting for {describe_wait_condition(over)}", NoteKind.WAITING))
+            return None
+
+        limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
+        with self._log.phase("hold", limit):
+            wait_for(self._clock, poll, bound_s=seconds)
+
+    def note(self, text: str, data: Mapping[str, object]) -> None:
+        """Display a scenario's message and write it to the journal."""
+        self._log.write(NOTE, **data, text=text)
+        self._log.note(Note(text, NoteKind.SCENARIO))
+
+    def report_forced_exit(self) -> None:
+        """Report the unreverted fault and its rescue commands on a forced exit."""
+        plan, self._planned = self._plan, False
+        self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
+        if self._site.twin:
+            self._log.note(
+                f"{plan.fault} on {plan.target} was not reverted; it ends with the twins"
+            )
+            return
+        self._log.note(
+            f"{plan.fault} on {plan.target} was not reverted; to revert it, run: "
+            f"{blackstart_command('recover')}"
+        )
+        if plan.deadman is not None:
+            self._log.note(
+                f"the dead-man timer on {plan.deadman.host} will undo the fault within "
+                f"{plan.deadman.lease_s} s"
+            )
+        for command in plan.manual_undo_commands:
+            self._log.note(f"rescue: {command}")
+
+    def end(self) -> None:
+        """Close the drill, first rolling back if a signal left the fault active."""
+        if self._planned:
+            self.roll_back()
+            self.close()
+
+    # -- afterwards -----------------------------------------------------------------
+
+    def await_recovery_and_judge(
+        self, invariants: tuple[Invariant, ...], last_reads: LastReads
+    ) -> None:
+        """Wait for recovery, evaluate the invariants, and close the journal.
+
+        ``last_reads`` is filled for the next drill.
+        """
+        self._automounts.resume()
+        bit, confirmed_at = not self._log.verdicts, None
+        self._states.record_fault(self._plan, self._began_at)
+        try:
+            if bit:
+                with self._clock.watching_abort_conditions(self._halted):
+                    confirmed_at = self._wait_for_recovery()
+        except DrillAborted as error:
+            self.record_error(error)
+            self._report_errors()
+            bit = False
+        self._stop_probes(confirmed_at)
+        if self._monitors is not None and (self._missing or not bit):
+            self._monitors.silences.end()
+        with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
+            judging = InvariantEvaluator(self._site, self._log)
+            bit = bit and self._wait_for_hosts_and_suites(judging)
+            after = snapshot = judging.wait_for_settled_facts(
+                self._before, compared_guests(self._states.records), self._compared_hosts
+            )
+            if bit:
+                after = with_test_leases(self._site, self._log, after)
+                after = with_ipv6_records_after(self._site, self._before, after)
+            self._log.save_facts("facts-after.json", after)
+            if bit:
+                judging.report_judgements(self._leases.judge(self._build_evidence(after)))
+                monitors, hosts = self._monitors, self._states.records
+                hosts = monitors.with_results(hosts) if monitors else hosts
+                judging.judge(invariants, self._build_evidence(after), hosts)
+                judging.report_judgements(monitors.judgements() if monitors else ())
+                judging.report_judgements(self._suites.judgements if self._suites else ())
+                judging.report_judgements(self._failover.judge())
+                judging.report_judgements(self._resolvers.judge())
+                self._judge_unrecovered()
+            elif self._injecting:
+                judging.judge_harm(invariants, self._build_evidence(after))
+                judging.judge_hosts_after_early_end(self._states)
+                has_failed = any(item.verdict is Verdict.FAIL for item in self._log.verdicts)
+                if self._monitors is not None and has_failed:
+                    self._monitors.report_early_failure(self._began_wall)
+        if bit and self._forecaster is not None:
+            score_forecast(self._forecaster, self._log)
+        self.close()
+        last_reads.hosts = self._states.recovered
+        has_passed = bit and all(item.verdict is Verdict.PASS for item in self._log.verdicts)
+        # A suite runs after the hosts' last read, and may start a service or trigger a mount.
+        if has_passed and not (self._suites and self._suites.suites):
+            last_reads.facts = snapshot
+
+    def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> bool:
+        """Wait for each host, then for each suite, until its budget ends; false if halted.
+
+        The suites come last, because their commands could start a service or trigger a mount.
+        """
+        plan, counted_from = self._plan, self._began_at + (self._fault_duration_s or 0.0)
+        if self._site.twin:
+            counted_from = self._ended_at
+        deadlines = {
+            item.name.partition("/")[2]: counted_from
+            + plan.extra_downtime_s.get(item.name, 0.0)
+            + item.budget_s
+            for item in subjects_of(self._site.inventory)
+            if item.name.startswith(("node/", "guest/"))
+        }
+        # Their hypervisor has finished starting guests, so the rest of their budget cannot help.
+        deadlines |= dict.fromkeys(self._stopped_guests, counted_from)
+        try:
+            with self._clock.watching_abort_conditions(self._halted):
+                judging.wait_for_hosts(self._states, deadlines)
+                self._resolvers.wait(self._states.records, deadlines)
+                self._record_service_outages()
+                self._wait_for_monitors(deadlines, counted_from)
+                if self._suites is not None:
+                    self._suites.wait_until_passing(counted_from + self._terms.budget_s)
+        except DrillAborted as error:
+            self.record_error(error)
+            self._report_errors()
+            return False
+        return True
+
+    def _wait_for_monitors(self, deadlines: Mapping[str, float], counted_from: float) -> None:
+        if self._monitors is None:
+            return
+        limit = counted_from + self._terms.budget_s
+        own = (deadlines[name] for name in self._monitors.downtime.affected if name in deadlines)
+        probes_back_at = self._ended_at - self._site.inventory.hold
+        recovered_at = max(counted_from, probes_back_at, self._began_at + self._services_back_s)
+        to_wall = self._began_wall - self._began_at
+        outage = Outage(
+            began_at=self._began_wall,
+            origin=counted_from + to_wall,
+            recovered_at=recovered_at + to_wall,
+            deadline=min(max(own, default=limit), limit) + to_wall,
+        )
+        self._monitors.wait(outage, self._states.records)
+
+    @property
+    def _compared_hosts(self) -> frozenset[str]:
+        return frozenset(name for name, record in self._states.records.items() if record.after)
+
+    @property
+    def _targets(self) -> set[str]:
+        return {self._plan.target, *self._plan.blast_radius, *self._follow_ups.blast_radius}
+
+    def _record_service_outages(self) -> None:
+        """Journal the outage of each compared service; the timing of twins means nothing."""
+        if self._site.twin:
+            return
+        outages = self._states.timer.outages(
+            self._targets,
+            self._began_at,
+            self._fault_duration_s or 0.0,
+            self._plan.extra_downtime_s,
+            self._follow_ups.dhcp_clients,
+        )
+        outages = self._pods.refine(outages, self._began_at)
+        timed = [*self._resolvers.add_to(outages, self._began_at)]
+        times = (service.upper_s or 0.0 for host in timed for service in host.services)
+        self._services_back_s = max(times, default=0.0)
+        if hosts := [host.model_dump(mode="json") for host in timed]:
+            self._log.write(service_outages.STEP, hosts=hosts)
+        measured = self._resolvers.outages(timed, self._began_at)
+        if resolvers := [resolver.model_dump(mode="json") for resolver in measured]:
+            self._log.write(service_outages.RESOLVERS_STEP, resolvers=resolvers)
+
+    def _judge_unrecovered(self) -> None:
+        """Mark the drill as unproven if all invariants passed but a target did not recover."""
+        if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
+            for name in self._missing:
+                self._log.record_unproven(
+                    Reason.NOT_RECOVERED,
+                    name,
+                    f"{name} had not been healthy for the required time when the drill stopped "
+                    "waiting",
+                )
+        self._follow_ups.judge_ineffective_faults()
+
+    def close(self) -> None:
+        """Stop the timer renewals, probes and consoles, and write the final journal entry."""
+        self._fault_context.close()
+        self._stop_probes()
+        self._pods.stop()
+        if self._monitors is not None:
+            self._monitors.close()
+        self._resolvers.stop()
+        self._consoles.stop_and_save_logs()
+        self._report_errors()
+        self._log.close()
+
+    def _wait_for_recovery(self) -> float | None:
+        """Wait for the probed targets, and return ``Recovery.confirmed_at``."""
+        plan, clock = self._plan, self._clock
+        counted_from = self._began_at + (self._fault_duration_s or 0.0)
+        left = self._terms.budget_s - (clock.monotonic() - counted_from)
+        if self._site.twin:  # its boot has ended, however long that took
+            counted_from = clock.monotonic() + TWIN_GRACE_S
+
+        def report_progress(text: str) -> None:
+            self._log.write("recover.progress", text=str(text))
+            self._log.note(text)
+
+        with self._log.phase("recover", f"waiting up to {max(left, 0):.0f} s for recovery"):
+            wait = RecoveryWait(
+                self._site,
+                self._watch.session,
+                self._site.inventory.hold,
+                report_progress,
+                lambda: find_guests_left_stopped(self._site, plan.nodes_down, self._began_wall),
+                {
+                    item.name: counted_from
+                    + plan.extra_downtime_s.get(item.name, 0.0)
+                    + item.budget_s
+                    + self._site.inventory.hold
+                    for item in subjects_of(self._site.inventory)
+                },
+                Reminder(clock, self._log.note),
+                lambda: self._states.read_during_hold(self._targets),
+                self._began_at,
+            )
+            ended = wait.run(max(left, 0.0), reverted_at=clock.monotonic())
+            self._log.write("recover.end", missing=ended.missing, lost=dict(ended.lost))
+            self._missing, self._stopped_guests = ended.missing, tuple(ended.lost)
+            for reason in ended.lost.values():
+                self._log.note(reason)
+        return ended.confirmed_at
+
+    def _stop_probes(self, ended_at: float | None = None) -> None:
+        self._failover.stop()
+        self._memory.stop()
+        if not self._watch.stopped:
+            self._ended_at = self._clock.monotonic() if ended_at is None else ended_at
+            self._watch.stop()
+
+    def _build_evidence(self, after: SiteFacts) -> DrillEvidence:
+        plan = self._plan
+        return DrillEvidence(
+            inventory=self._site.inventory,
+            fault=plan.fault,
+            target=plan.target,
+            blast_radius=(*plan.blast_radius, *self._follow_ups.blast_radius),
+            before=self._before,
+            probe_series=self._watch.series,
+            after=after,
+            began_at=self._began_at,
+            recovery_wait_ended_at=self._ended_at,
+            min_healthy_s=self._site.inventory.hold,
+            fault_duration_s=self._fault_duration_s or 0.0,
+            extra_downtime_s=plan.extra_downtime_s,
+            rebooted_by_follow_ups=self._follow_ups.rebooted_nodes,
+            ran_on_twins=self._site.twin,
+            compared_guests=compared_guests(self._states.records),
+            migrated_guests=migrated_guests(self._states.records),
+            compared_hosts=self._compared_hosts,
+            alerting=self._monitors.results.alerting if self._monitors else None,
+        )

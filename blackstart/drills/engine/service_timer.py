@@ -1,0 +1,78 @@
+"""Collect a drill's reads of each host, and compute the outages of its compared services."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.model.service_outages import HostOutages
+from blackstart.model.subjects import AT_ONCE, subject
+from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.outages import Reading, has_open_outage, time_fault
+from blackstart.observe.hoststate.read import READ_S
+from blackstart.observe.hoststate.waiting import HostWait, boot_budget_s
+
+PAUSE_S = 2.0
+QUICK_READ_S = 10.0
+"""A host whose read takes longer is not read beside the probes, which the load could disturb."""
+
+
+@dataclass
+class ServiceTimer:
+    """Times the services of a site's hosts. ``read_s`` is how long each host's read takes."""
+
+    site: Site
+    read_s: dict[str, float] = field(default_factory=dict)
+    readings: dict[str, list[Reading]] = field(default_factory=lambda: defaultdict(list))
+
+    def read_early(self, waits: Mapping[str, HostWait]) -> None:
+        """Read the hosts whose services may still be down. These reads decide no verdict."""
+        reads = {host: wait.read for host, wait in waits.items() if self._is_due(host)}
+        if not reads:
+            return
+        for host, read in gather(reads, workers=AT_ONCE, timeout_s=READ_S).items():
+            if isinstance(read, DriverError):  # repeated attempts to log in could earn a ban
+                self.site.runner.forget(host)
+                self.read_s[host] = READ_S
+            else:
+                self.read_s[host] = read.at - read.began
+                result = waits[host].assess(read.state)
+                self.readings[host].append(Reading(read.began, read.at, result))
+
+    def _is_due(self, host: str) -> bool:
+        if self.site.twin or self.read_s[host] > QUICK_READ_S:
+            return False
+        if not self.readings[host]:
+            return True
+        latest = self.readings[host][-1]
+        return self.site.clock.monotonic() >= latest.at + PAUSE_S and has_open_outage(latest)
+
+    def outages(
+        self,
+        targets: Collection[str],
+        began_at: float,
+        held_s: float,
+        later_s: Mapping[str, float],
+        restarted: Mapping[str, str] | None = None,
+    ) -> Iterator[HostOutages]:
+        """Yield each host's outages. ``held_s`` and its ``later_s`` were deliberate downtime.
+
+        ``restarted`` maps a host to a unit that the drill itself restarted, which is not timed.
+        """
+        inventory = self.site.inventory
+        for name, readings in self.readings.items():
+            budget_s = boot_budget_s(inventory, name)
+            host = time_fault(readings, began_at, budget_s, is_target=name in targets)
+            delay_s = later_s.get(subject("node" if name in inventory.nodes else "guest", name), 0)
+            omitted = display_name((restarted or {}).get(name, ""))
+            services = tuple(
+                outage
+                for outage in host.services
+                if outage.service != omitted or outage.upper_s is None
+            )
+            excluded_s = round(held_s + delay_s, 3)
+            yield host.model_copy(update={"excluded_s": excluded_s, "services": services})

@@ -1,0 +1,145 @@
+"""Decide how strong a drill's fault is.
+
+The command line comes first, then the scenario, then what the real event would require. The
+target's consent limits the last two. The guard ``consent`` refuses a command line that exceeds it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from blackstart.drills.engine.reboot_length import with_reboot_requirements
+from blackstart.drills.faults.base import Fault, Realistic, Reversibility, Sparing, Tunable
+from blackstart.drills.safety.guards.open_writes import NoOpenWrites
+from blackstart.drills.safety.terms import AUTO, Terms
+from blackstart.drivers.base import Site
+from blackstart.errors import UsageError
+from blackstart.model.fault_parameters import (
+    DURATION,
+    UNITS,
+    Parameter,
+    Value,
+    is_at_least,
+    limited_to,
+    strongest,
+)
+from blackstart.model.fault_settings import settings_for
+from blackstart.model.fault_table import kind_of
+from blackstart.model.strength import RealEvent, Strength
+
+
+@dataclass(frozen=True, slots=True)
+class BlockHolds:
+    """What the source of a ``drill.fault`` block shows about its length.
+
+    ``certain_s`` is the sum of its unconditional ``drill.hold`` calls with known arguments.
+    """
+
+    certain_s: float = 0.0
+    open_ended: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class TunedFault:
+    """A fault at its final strength.
+
+    Attributes:
+        hold_s: How long the engine keeps the fault active, including the time in the block.
+        unconsented: The values that the real event requires, and the consent does not allow.
+        ignored: The settings of the command line that do not apply to this fault.
+    """
+
+    fault: Fault
+    strength: Strength
+    hold_s: float
+    unconsented: Mapping[str, Value]
+    ignored: tuple[str, ...]
+
+
+def tune(site: Site, terms: Terms, fault: Fault, holds: BlockHolds) -> TunedFault:
+    """Resolve the parameters of a fault. Raises ``UsageError`` or ``DriverError``."""
+    try:
+        settings = settings_for(fault.name, terms.settings)
+    except ValueError as error:
+        raise UsageError(str(error)) from None
+    if isinstance(fault, Sparing) and NoOpenWrites.name in terms.waive and not site.twin:
+        fault = fault.without_certain_damage(site)
+    event = fault.real_event(site) if isinstance(fault, Realistic) else RealEvent()
+    event = with_reboot_requirements(site, terms, event)
+    own = dict(fault.parameter_values(site)) if isinstance(fault, Tunable) else {}
+    is_held = DURATION.name not in own and (terms.duration is not None or _stays_active(fault))
+    given = dict(own)
+    if is_held and terms.duration != AUTO and (terms.duration or holds.certain_s):
+        given[DURATION.name] = max(float(terms.duration or 0.0), holds.certain_s)
+    if is_held and event.duration_s:
+        given.setdefault(DURATION.name, event.duration_s)
+
+    values: dict[str, Value] = {}
+    defaults: dict[str, Value] = {}
+    unconsented: dict[str, Value] = {}
+    # The duration comes last, because the other parameters decide which timeouts it must exceed.
+    for parameter in sorted(kind_of(fault.name).parameters, key=_is_duration):
+        name = parameter.name
+        is_automatic = name not in given and (name != DURATION.name or terms.duration == AUTO)
+        default = parameter.default if is_automatic else given.get(name)
+        if default is not None:
+            wanted = (is_automatic and _required(event, name, values)) or default
+            limit = wanted if site.twin else _consented(site, fault, parameter) or default
+            defaults[name], values[name] = default, limited_to(wanted, limit)
+            # The suggested consent must suffice once it allows the other parameters too.
+            ideal = (is_automatic and _required(event, name, values | unconsented)) or default
+            is_from_site = is_automatic or wanted == event.duration_s
+            if is_from_site and not is_at_least(limit, ideal) and name not in settings:
+                unconsented[name] = ideal if is_automatic else limited_to(ideal, DURATION.maximum)
+        if name in settings and (name in values or (name == DURATION.name and is_held)):
+            values[name] = settings[name]
+    if is_held and holds.certain_s:
+        values[DURATION.name] = strongest([values.get(DURATION.name, 0.0), holds.certain_s])
+
+    untested = (
+        item.tests
+        for item in event.requirements
+        if item.parameter in values
+        and item.applies_to(values)
+        and not is_at_least(values[item.parameter], item.value)
+    )
+    strength = Strength(
+        values=dict(sorted(values.items(), key=lambda item: item[0] != DURATION.name)),
+        defaults=defaults,
+        untested=tuple(dict.fromkeys((*untested, *event.untested))),
+        context=event.context,
+        open_ended=is_held and holds.open_ended,
+    )
+    if isinstance(fault, Tunable) and not values.items() <= own.items():
+        fault = fault.with_parameters(values)
+    ignored = tuple(name for name in terms.settings if name not in {*values, UNITS.name})
+    return TunedFault(
+        fault, strength, strength.duration_s if is_held else 0.0, unconsented, ignored
+    )
+
+
+def _required(event: RealEvent, name: str, values: Mapping[str, Value]) -> Value | None:
+    """Return what the real event requires of a parameter, given the values of the others."""
+    applying = (item for item in event.requirements if item.applies_to(values))
+    required = [item.value for item in applying if item.parameter == name]
+    return strongest(required) if required else None
+
+
+def _is_duration(parameter: Parameter) -> bool:
+    return parameter.name == DURATION.name
+
+
+def _stays_active(fault: Fault) -> bool:
+    """Return whether the fault lasts until the drill reverts it."""
+    ending = getattr(fault, "reversibility", Reversibility.REVERSIBLE)
+    return ending is Reversibility.REVERSIBLE and kind_of(fault.name).reverted_by is None
+
+
+def _consented(site: Site, fault: Fault, parameter: Parameter) -> Value | None:
+    """Return the lowest limit that the fault's targets have set for a parameter, if any."""
+    inventory = site.inventory
+    hosts = inventory.nodes if kind_of(fault.name).takes_all_down else (fault.target,)
+    consents = (inventory.may_break(host).get(fault.name) for host in hosts)
+    limits = (consent.limit_of(parameter) for consent in consents if consent is not None)
+    return min((limit for limit in limits if limit is not None), default=None)

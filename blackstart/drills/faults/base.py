@@ -1,0 +1,302 @@
+"""The interface of every fault: plan, inject, prove active, revert, prove reverted.
+
+The plan is plain data and is written to disk before anything is changed, so that another process
+can undo the fault.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Annotated, Any, ClassVar, Protocol, TypeVar, runtime_checkable
+
+from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
+
+from blackstart.drills.faults.steps import read_undo
+from blackstart.drivers.base import Site
+from blackstart.drivers.time import wait_for
+from blackstart.errors import DriverError
+from blackstart.model.deadman import DeadMan
+from blackstart.model.fault_parameters import Value
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import stored_keys
+from blackstart.model.service_target import ServiceTarget
+from blackstart.model.ssh_access import ssh_command
+from blackstart.model.steps import Undo
+from blackstart.model.strength import KEY as STRENGTH
+from blackstart.model.strength import RealEvent, Strength
+from blackstart.runtime.invocation import program_command
+
+
+class Reversibility(StrEnum):
+    """Whether a fault must be reverted, ends by itself, or cannot be reverted."""
+
+    REVERSIBLE = "reversible"
+    SELF_HEALING = "self-healing"
+    IRREVERSIBLE = "irreversible"
+
+
+@dataclass(frozen=True, slots=True)
+class FaultPlan:
+    """A serializable description of what a fault will do and how to undo it."""
+
+    # An unknown field from another version may belong to the undo, so it is an error.
+    __pydantic_config__: ClassVar[ConfigDict] = stored_keys(
+        manual_undo_commands="rescue",
+        consent_required_from="consents",
+        state_before="prior",
+        planned_downtime_s="off_s",
+        waits_for_subjects="needs",
+        unreachable_s="unheard_s",
+        extra_downtime_s="later_s",
+    )
+
+    fault: str
+    """The name of the fault."""
+    target: str
+    """The node, guest or site that the fault is applied to."""
+    reversibility: Reversibility
+    """Whether the fault is reverted or ends by itself."""
+    blast_radius: tuple[str, ...]
+    """Everything that is expected to go down."""
+    manual_undo_commands: tuple[str, ...]
+    """Commands with which a person can undo the fault by hand; safe to run at any time."""
+    needs_out_of_band: bool = False
+    """Whether the fault requires out-of-band power control of the target, such as a BMC."""
+    nodes_down: tuple[str, ...] = ()
+    """The nodes that the fault reboots or switches off."""
+    consent_required_from: tuple[str, ...] = ()
+    """The nodes and guests that must consent; if empty, only the target."""
+    parameters: Mapping[str, Any] = field(default_factory=dict)
+    """The changes to make, and any other data that the fault needs."""
+    state_before: Mapping[str, Any] = field(default_factory=dict)
+    """The state before the fault, used to confirm that the fault took effect."""
+    undo: tuple[Annotated[SerializeAsAny[Undo], BeforeValidator(read_undo)], ...] = ()
+    """The actions that undo the fault, in order."""
+    undo_host: str | None = None
+    """The host on which the undo runs; ``None`` means the target."""
+    deadman: DeadMan | None = None
+    """The timer that runs the undo if blackstart dies."""
+    planned_downtime_s: float = 0.0
+    """Planned downtime in seconds of a fault that ends by itself. Budgets do not count this time.
+    """
+    extra_downtime_s: Mapping[str, float] = field(default_factory=dict)
+    """Extra planned downtime in seconds for individual subjects, such as ``node/nas1``."""
+    unreachable_s: float = 0.0
+    """Seconds for which the target may be unreachable. The dead-man timer waits at least this long.
+    """
+    waits_for_subjects: tuple[str, ...] = ()
+    """For a follow-up fault, the subjects (such as ``dhcp/lan``) that must respond first."""
+
+    @property
+    def strength(self) -> Strength:
+        """The values of the fault's parameters, such as its duration."""
+        return Strength.model_validate(self.parameters.get(STRENGTH, {}))
+
+    @property
+    def stopped_units(self) -> frozenset[str]:
+        """The units of the target that a service fault stops, restarts or kills."""
+        changes = (*self.parameters.get("changes", ()), self.state_before)
+        along = (unit for change in changes for unit in change.get("along", ()))
+        return frozenset({*(str(change["unit"]) for change in changes if "unit" in change), *along})
+
+    @property
+    def stopped_services(self) -> frozenset[str]:
+        """The keys of a service fault's target, and of everything that goes down with it."""
+        keys = {*self.stopped_units, *self.parameters.get(AFFECTED, ())}
+        if SERVICE in self.parameters:
+            keys.add(ServiceTarget(self.target, **self.parameters[SERVICE]).key)
+        return frozenset(keys)
+
+
+ONLY_BY_NAME = "only_by_name"
+"""The key in ``FaultPlan.parameters`` of the reason why the drill must be selected by name."""
+SERVICE = "service"
+"""The key in ``FaultPlan.parameters`` of the service that ``units:`` must allow.
+
+Its value is ``ServiceTarget.as_parameter()``.
+"""
+AFFECTED = "affected"
+"""The key in ``FaultPlan.parameters`` of the services that go down with the target."""
+PLAN: TypeAdapter[FaultPlan] = TypeAdapter(FaultPlan)
+"""Converts plans to and from journal data; invalid data raises ``pydantic.ValidationError``."""
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """The result of confirming a fault or its revert: whether it ``holds``, and the evidence."""
+
+    holds: bool
+    detail: str
+
+
+class Final(Proof):
+    """A ``Proof`` that is final: ``poll_until_proven`` stops polling even if it is negative."""
+
+
+class Unobserved(Proof):
+    """A negative ``Proof`` of a fault that may have taken effect, on a host that stays silent."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stop(Proof):
+    """The result of a shutdown: the node was off after ``stop_s`` seconds, or hung if ``None``."""
+
+    stop_s: float | None
+
+
+def poll_until_proven(  # noqa: PLR0913
+    site: Site,
+    ask: Callable[[], Proof],
+    *,
+    bound_s: float,
+    host: str | None = None,
+    otherwise: str = "",
+    on_timeout: type[Proof] = Proof,
+) -> Proof:
+    """Call ``ask`` every second until it returns a positive proof, for up to ``bound_s`` seconds.
+
+    A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
+    timeout, the result is an ``on_timeout`` whose detail is ``otherwise`` and the last detail seen.
+    """
+    last = ""
+
+    def poll_once() -> Proof | None:
+        nonlocal last
+        try:
+            proof = ask()
+        except DriverError as error:
+            if host is not None:
+                site.runner.forget(host)
+            proof = Proof(False, str(error))
+        last = proof.detail
+        return Proof(proof.holds, last) if proof.holds or isinstance(proof, Final) else None
+
+    proof = wait_for(site.clock, poll_once, bound_s=bound_s)
+    return proof or on_timeout(False, f"{otherwise}: {last}" if otherwise else last)
+
+
+def manual_command(inventory: Inventory, host: str, command: str) -> str:
+    """Return the shell command with which a person can run ``command`` on a host."""
+    words = shlex.quote(command)
+    if inventory.rack is not None:
+        return f"{program_command()} rack ssh {host} -- {words}"
+    node, access = inventory.nodes.get(host), inventory.ssh_of(host)
+    address = node.address if node else inventory.guests[host].address
+    if access is None:
+        return f"{command}  # on the console of {host} ({address})"
+    if access.user != "root" and access.sudo:  # -t: sudo may prompt for a password
+        return (
+            f"{ssh_command(access, str(address), 'ssh', '-t')} {shlex.quote(f'sudo sh -c {words}')}"
+        )
+    return f"{ssh_command(access, str(address), 'ssh')} {words}"
+
+
+class Reverter(Protocol):
+    """Reverts a fault, also from a process that did not inject it."""
+
+    def revert(self, site: Site, plan: FaultPlan) -> None:
+        """Undo the fault's own changes and nothing else. Safe to repeat."""
+
+    def prove_reverted(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm that the target is back in its state before the fault."""
+
+
+class Fault(Reverter, Protocol):
+    """A fault applied to one target. Every method has a timeout."""
+
+    @property
+    def name(self) -> str:
+        """The fault's name, which targets use in ``may_break:`` to consent to it."""
+
+    @property
+    def target(self) -> str:
+        """The target's name in the inventory."""
+
+    def plan(self, site: Site) -> FaultPlan:
+        """Read the state that the undo needs and return the plan, without changing anything.
+
+        Raises ``DriverError``.
+        """
+
+    def inject(self, site: Site, plan: FaultPlan) -> None:
+        """Inject the fault. Raises ``DriverError`` if a command is rejected."""
+
+    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm by observation that the fault took effect; an accepted command is not enough."""
+
+
+@runtime_checkable
+class Adapting(Protocol):
+    """A fault that works differently on a node and on a guest, or with and without guests."""
+
+    def adapt_to_target(self, site: Site) -> Fault:
+        """Return the variant of the fault that fits its target. Does not raise."""
+
+
+R = TypeVar("R", bound=Reverter)
+
+
+def adapt_to_target(fault: R, site: Site) -> R | Fault:
+    """Return the variant of a fault that fits its target; most faults have only one."""
+    return fault.adapt_to_target(site) if isinstance(fault, Adapting) else fault
+
+
+@runtime_checkable
+class Tunable(Protocol):
+    """A fault that applies parameters of its row in the fault table itself.
+
+    The engine applies ``duration``, unless the fault returns a value for it.
+    """
+
+    def parameter_values(self, site: Site) -> Mapping[str, Value]:
+        """Return the values that the scenario gave to the fault. Does not raise."""
+
+    def with_parameters(self, values: Mapping[str, Value]) -> Fault:
+        """Return the fault with these values. Parameters that it does not apply are ignored."""
+
+
+@runtime_checkable
+class Realistic(Protocol):
+    """A fault that can read from the site how strong the real event would be."""
+
+    def real_event(self, site: Site) -> RealEvent:
+        """Return the requirements, which become the defaults. Raises ``DriverError``."""
+
+
+@runtime_checkable
+class Sparing(Protocol):
+    """A fault that is certain to corrupt open files, where a waiver accepts only a risk."""
+
+    def without_certain_damage(self, site: Site) -> Fault:
+        """Return the fault without the parts that would corrupt them. Raises ``DriverError``."""
+
+
+@runtime_checkable
+class Lasting(Protocol):
+    """A fault with its own test of whether it is still active at the end of the hold.
+
+    For other reversible faults, ``prove_active`` is called again instead.
+    """
+
+    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm that the fault is still active. Raises ``DriverError``."""
+
+
+@runtime_checkable
+class Healing(Protocol):
+    """A fault from which the site must recover by itself, before the drill's undo runs."""
+
+    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+        """Wait for the site to recover without help; a negative result fails the drill."""
+
+
+@runtime_checkable
+class Restoring(Protocol):
+    """A fault that breaks nothing, but restores copies of guests beside the running site."""
+
+    @property
+    def restored_guests(self) -> tuple[str, ...]:
+        """The names of the guests whose copies it restores."""

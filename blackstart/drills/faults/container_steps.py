@@ -1,0 +1,141 @@
+"""The steps that restart, stop, kill and start a container."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from blackstart.drills.faults.service_reference import ServiceReference
+from blackstart.linux.systemd import quote_units
+from blackstart.model.deadman import RUN
+from blackstart.model.service_target import Namespace
+from blackstart.model.steps import PATIENCE_S, Change, Undo
+from blackstart.model.undo import Unit
+
+CONTAINER_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$"
+ContainerName = Annotated[str, Field(pattern=CONTAINER_NAME)]
+_LOCK = RUN
+"""The directory that is locked during a stop. Until a stop has ended, the container counts as
+running, so an undo that did not wait for it would do nothing and yet be confirmed."""
+
+
+def inspect_command(container: str, template: str) -> str:
+    """Return the command that prints a Go template for a Docker container."""
+    return f"docker inspect --type container --format '{template}' '{container}'"
+
+
+class StartContainer(Undo):
+    """Start a container, which also puts its restart policy back into effect."""
+
+    kind: Literal["start-container"] = "start-container"
+    container: ContainerName
+
+    def command(self) -> str:
+        """Return the command that waits for a stop to end, and then starts the container."""
+        wait = f"[ ! -d {_LOCK} ] || flock -w {2 * PATIENCE_S} {_LOCK} true"
+        return f"{{ {wait}; }} && {self.by_hand()} >/dev/null"
+
+    def by_hand(self) -> str:
+        return f"docker start '{self.container}'"
+
+    def under_way(self) -> str:
+        """Return a shell test that succeeds while the fault's stop or restart is running."""
+        return f"[ -d {_LOCK} ] && ! flock -n {_LOCK} true"
+
+    def proof(self) -> str:
+        is_settled = f"{{ [ ! -d {_LOCK} ] || flock -n {_LOCK} true; }}"
+        status = inspect_command(self.container, "{{.State.Status}}")
+        return f'{is_settled} && [ "$({status})" = running ]'
+
+
+class _ContainerChange(Change):
+    container: ContainerName
+
+    def cuts_network(self) -> bool:
+        return False
+
+    def possible(self) -> str:
+        """Return a shell test that succeeds if the container is running."""
+        return StartContainer(container=self.container).proof()
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (StartContainer(container=self.container),)
+
+
+class RestartContainer(_ContainerChange):
+    """Restart a running container."""
+
+    kind: Literal["restart-container"] = "restart-container"
+
+    def command(self) -> str:
+        return f"flock {_LOCK} docker restart '{self.container}'"
+
+
+class StopContainer(_ContainerChange):
+    """Stop a running container."""
+
+    kind: Literal["stop-container"] = "stop-container"
+
+    def command(self) -> str:
+        return f"flock {_LOCK} docker stop '{self.container}'"
+
+
+class KillContainer(_ContainerChange):
+    """Send SIGKILL to the first process of a container."""
+
+    kind: Literal["kill-container"] = "kill-container"
+
+    def command(self) -> str:
+        """Return the kill command. It never signals 0, the process id of a stopped container."""
+        pid = inspect_command(self.container, "{{.State.Pid}}")
+        return f'pid=$({pid}) && [ "$pid" -gt 1 ] && kill -KILL "$pid"'
+
+
+class RestoreContainer(Undo):
+    """Start a container that stopped with something else, or restart a sidecar.
+
+    A sidecar keeps running in the old namespace of a container that has restarted.
+
+    Attributes:
+        joins: The namespaces that it shares, each with the container that owns it.
+        runner: The unit that runs the container, and so starts it.
+    """
+
+    kind: Literal["restore-container"] = "restore-container"
+    container: ServiceReference
+    joins: tuple[tuple[Namespace, ContainerName], ...] = ()
+    runner: Unit | None = None
+
+    def command(self) -> str:
+        """Return the command that starts or restarts the container."""
+        if self.runner:
+            restart = f"systemctl restart --no-block {quote_units(self.runner)}"
+            return f"! {self.container.running_test()} || {restart}"
+        if self.container.manager == "docker":
+            return self.by_hand()
+        # Podman's processes must neither end with the dead-man timer's unit nor inherit its OOM
+        # score. Without INVOCATION_ID, conmon moves to a scope of its own.
+        return (
+            "systemd-run --quiet --collect --wait --property=KillMode=process "
+            f"env -u INVOCATION_ID {self.by_hand()}"
+        )
+
+    def by_hand(self) -> str:
+        verb = "restart" if self.joins else "start"
+        if self.runner:
+            return f"systemctl {verb} {quote_units(self.runner)}"
+        return shlex.join([self.container.manager, verb, self.container.name])
+
+    def proof(self) -> str:
+        """Return a shell test that the container runs, in the present namespaces of its parents."""
+        tests = [self.container.running_test()]
+        for namespace, name in self.joins:
+            parent = self.container.model_copy(update={"name": name})
+            own, shared = (
+                f'"$(readlink "/proc/$({container.inspect_command("State.Pid")})/ns/{namespace}")"'
+                for container in (self.container, parent)
+            )
+            tests.append(f"[ {own} = {shared} ]")
+        return " && ".join(tests)

@@ -1,0 +1,89 @@
+"""Find the units and processes that make up a service on a host, and read their state.
+
+Most services are one unit. MAAS is either a snap, whose single unit runs every daemon, or a set of
+units from deb packages. In both cases a host may have a region controller, a rack controller or
+both.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
+from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
+from blackstart.drivers.base import Site
+from blackstart.errors import DriverError, Rejected
+from blackstart.model.service_units import MAAS_CONTROLLERS, MAAS_SNAP
+from blackstart.observe.hoststate.logs import best_line, clean_lines, messages
+
+MAAS_DHCP = ("maas-dhcpd.service", "maas-dhcpd6.service")
+MAAS_AGENT = "maas-agent.service"
+MAAS_DEB_UNITS = (
+    *MAAS_DHCP,
+    MAAS_AGENT,
+    *("named.service", "maas-http.service", "maas-proxy.service", "maas-syslog.service"),
+    *("maas-temporal.service", "maas-temporal-worker.service", "maas-apiserver.service"),
+    *MAAS_CONTROLLERS,
+)
+"""The units of MAAS's deb packages. The controllers are last, because they start the others."""
+
+LIST_SNAP_DAEMONS = (
+    "processes=$(ps -eww -o unit:64= -o pid= -o args=) && printf '%s\\n' \"$processes\" | awk '"
+    '$1 ~ /^snap[.]maas[.]/ { for (i = 3; i <= 4; i++) { sub(/.*\\//, "", $i); '
+    "if ($i ~ /^(regiond|rackd|dhcpd|named)$/) print $i, $2 } }'"
+)
+"""A command that prints the name and process id of each main daemon of the MAAS snap."""
+_PLACE_IN_FILE = re.compile(r"(dhcpd|named|sh): /\S+( line |:)\d+: (?!.*(deprecated|obsolete))")
+"""Matches the configuration errors of dhcpd and named, which need not contain a word for that."""
+
+
+@dataclass(frozen=True, slots=True)
+class Daemon:
+    """The state of a unit, or of a program in the MAAS snap, in systemd's terms.
+
+    ``ids`` are its invocation id or process ids, which change at every start.
+    """
+
+    state: str = "inactive"
+    ids: tuple[str, ...] = ()
+
+    def still_runs_as(self, old_ids: Iterable[str]) -> bool:
+        """Return whether a process from an earlier reading is still running."""
+        return self.state not in STOPPED and not {*self.ids}.isdisjoint(old_ids)
+
+
+def running_maas_units(site: Site, host: str) -> tuple[str, ...]:
+    """Return the units of MAAS's deb packages that run on a host. Raises ``DriverError``."""
+    states = read_unit_states(site, host, MAAS_DEB_UNITS)
+    return tuple(name for name, it in states.items() if it.state in RUNS)
+
+
+def read_daemons(site: Site, host: str, units: Sequence[str]) -> dict[str, Daemon]:
+    """Read these units, and the daemons inside that of the MAAS snap. Raises ``DriverError``."""
+    daemons = {
+        name: Daemon(it.state, (it.invocation,) if it.invocation else ())
+        for name, it in read_unit_states(site, host, units).items()
+    }
+    if not {*units}.isdisjoint(MAAS_SNAP):
+        result = site.runner.run(host, LIST_SNAP_DAEMONS, timeout_s=LOOK_TIMEOUT_S)
+        if not result.ok:
+            raise Rejected(f"{host}: MAAS's processes could not be listed: {result.stderr.strip()}")
+        for name, _, pid in (line.partition(" ") for line in result.stdout.splitlines()):
+            daemons[name] = Daemon("active", (*daemons.get(name, Daemon()).ids, pid))
+    return daemons
+
+
+def logged_error(site: Site, host: str, unit: str, within_s: float) -> str:
+    """Return the recent log line that best explains a unit's failure, or an empty string."""
+    command = (
+        "journalctl --quiet --no-pager --no-hostname --output=short-monotonic --lines=200 "
+        f"--since=-{within_s:.0f}s --unit='{unit}'"
+    )
+    try:
+        lines = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S).stdout.splitlines()
+    except DriverError:
+        return ""
+    log = messages(clean_lines(lines), of_unit=True)
+    return next(filter(_PLACE_IN_FILE.search, log), "") or best_line(log)

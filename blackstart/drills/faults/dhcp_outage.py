@@ -1,0 +1,41 @@
+"""A ``service-stop`` of a DHCP server that lasts until every lease has expired."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from blackstart.drills.faults.service_stop import ServiceStop
+from blackstart.drills.faults.units import full_unit_names
+from blackstart.drivers.base import Site
+from blackstart.errors import Rejected
+from blackstart.model.fault_parameters import DURATION
+from blackstart.model.lease_time import lease_to_outlast_s
+from blackstart.model.quantities import format_duration
+from blackstart.model.strength import RealEvent, Requirement
+
+MARGIN_S = 30.0
+"""Extra seconds, so that even a freshly renewed lease expires and its client notices."""
+
+
+@dataclass(frozen=True)
+class DhcpOutage(ServiceStop):
+    """Stop the first active one of ``units`` for longer than the leases that ``target`` grants."""
+
+    def real_event(self, site: Site) -> RealEvent:
+        """Derive the duration from the lease time. Raises ``Rejected`` if that is unusable."""
+        try:
+            lease_s = lease_to_outlast_s(site.facts(), self.target)
+        except ValueError as error:
+            raise Rejected(f"the outage cannot be made longer than a lease: {error}") from None
+        expiry = f"the expiry of every lease; a lease lasts up to {format_duration(lease_s)}"
+        return RealEvent(
+            (Requirement(DURATION.name, float(lease_s), expiry),), duration_s=lease_s + MARGIN_S
+        )
+
+
+def stop_dhcp_until_leases_expire(host: str, *units: str) -> DhcpOutage:
+    """Stop a host's DHCP server, the first active one of ``units``, until all leases expire.
+
+    The outage lasts for the longest lease time plus 30 s, or for the consent's ``max_duration``.
+    """
+    return DhcpOutage(host, full_unit_names(units))

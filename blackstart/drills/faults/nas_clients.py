@@ -1,0 +1,145 @@
+"""Observe a NAS fault on its clients, and read how long an outage must be to affect them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+from typing import TypeVar
+
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError, Rejected
+from blackstart.model.client_mounts import READ_TABLE, MountTable
+from blackstart.model.fault_parameters import DURATION, PROTOCOLS
+from blackstart.model.inventory import Inventory, NfsMount
+from blackstart.model.mount_answer import MountAnswer, mount_probe_command, parse_mount_probe
+from blackstart.model.quantities import format_duration
+from blackstart.model.steps import Simulated
+from blackstart.model.strength import Requirement, duration_beyond
+from blackstart.model.subjects import AT_ONCE, subject
+from blackstart.pace import paced_seconds
+
+PROBE_S = paced_seconds(3)
+"""The seconds without a response after which a mount counts as hung during a fault."""
+HEALTHY_PROBE_S = paced_seconds(12)
+"""The timeout before a fault, which lets a slow host finish an automount."""
+Mounts = Mapping[str, NfsMount]
+T = TypeVar("T")
+
+
+def affected_mounts(inventory: Inventory, plan: FaultPlan) -> tuple[NfsMount, ...]:
+    """Return the declared mounts in a plan's blast radius."""
+    declared = inventory.mounts.items()
+    return tuple(mount for name, mount in declared if subject("mount", name) in plan.blast_radius)
+
+
+def probe_mount(site: Site, mount: NfsMount, timeout_s: int | None = None) -> MountAnswer:
+    """Test whether a mount responds on its client, within seconds. Raises ``DriverError``."""
+    timeout_s = timeout_s or PROBE_S
+    command = mount_probe_command(mount.path, timeout_s)
+    result = site.runner.run(mount.host, command, timeout_s=timeout_s + LOOK_TIMEOUT_S)
+    answer = parse_mount_probe(
+        mount.path, timeout_s, result.exit_code, result.stdout, result.stderr
+    )
+    if answer is None:
+        raise Rejected(f"the mounts on {mount.host} could not be tested: {result.stderr.strip()}")
+    return answer
+
+
+def probe_mounts(site: Site, mounts: Mounts) -> dict[str, MountAnswer | DriverError]:
+    """Test mounts in parallel, so that many hung mounts take as long as one."""
+    calls = {name: partial(probe_mount, site, mount) for name, mount in mounts.items()}
+    if not site.thread_safe:
+        return {name: _result_or_error(call) for name, call in calls.items()}
+    batches = len(calls) // AT_ONCE + 1
+    return gather(calls, workers=AT_ONCE, timeout_s=batches * (PROBE_S + 2 * LOOK_TIMEOUT_S))
+
+
+def _result_or_error(call: Callable[[], T]) -> T | DriverError:
+    try:
+        return call()
+    except DriverError as error:
+        return error
+
+
+def read_mount_tables(site: Site, mounts: Iterable[NfsMount]) -> dict[str, MountTable]:
+    """Read the mount table of each client of these mounts. Raises ``DriverError``."""
+    tables = {}
+    for host in dict.fromkeys(mount.host for mount in mounts):
+        result = site.runner.run(host, READ_TABLE, timeout_s=LOOK_TIMEOUT_S)
+        if not result.ok:
+            raise Rejected(f"the mount table of {host} could not be read: {result.stderr.strip()}")
+        tables[host] = MountTable.parse(result.stdout)
+    return tables
+
+
+def read_idle_timeouts(site: Site, mounts: Mounts) -> dict[str, int]:
+    """Return the idle timeout of each automount that has one. Raises ``DriverError``."""
+    tables = read_mount_tables(site, mounts.values())
+    return {
+        name: seconds
+        for name, mount in mounts.items()
+        if (seconds := tables[mount.host].idle_timeout_s(mount.path))
+    }
+
+
+def timeout_requirements(site: Site, mounts: Mounts) -> Iterator[Requirement]:
+    """Yield the duration that exceeds the longest client timeout, for each protocol.
+
+    An idle automount is triggered, because the kernel shows only a mounted share's options. Raises
+    ``DriverError``.
+    """
+    tables = read_mount_tables(site, mounts.values())
+    idle = [mount for mount in mounts.values() if tables[mount.host].is_idle(mount.path)]
+    for mount in idle:
+        probe_mount(site, mount, HEALTHY_PROBE_S)
+    tables |= read_mount_tables(site, idle)
+    for protocol in PROTOCOLS.choices:
+        timeouts = [
+            (timeout.seconds, f"{timeout.name} {name} on {mount.host}")
+            for name, mount in mounts.items()
+            if mount.protocol == protocol
+            and (timeout := tables[mount.host].client_timeout(mount.path))
+        ]
+        if timeouts:
+            seconds, text = max(timeouts, key=lambda timeout: timeout[0])
+            length = DURATION.format(seconds) if seconds % 60 == 0 else format_duration(seconds)
+            yield Requirement(
+                DURATION.name,
+                duration_beyond(seconds),
+                f"{text} ({length})",
+                only_with={PROTOCOLS.name: (protocol,)},
+            )
+
+
+def choose_witnesses(mounts: Mounts, automounts: Iterable[str]) -> dict[str, NfsMount]:
+    """Choose the mounts that prove a fault: one for each client, server and protocol.
+
+    Reading an automount keeps it mounted, so one is chosen only if no other mount uses its server
+    and protocol.
+    """
+    avoided = set(automounts)
+    by_client = {
+        (mount.host, mount.server, mount.protocol): name
+        for name, mount in mounts.items()
+        if name not in avoided
+    }
+    covered = {key[1:] for key in by_client}
+    others = {
+        (mount.server, mount.protocol): name
+        for name, mount in mounts.items()
+        if (mount.server, mount.protocol) not in covered
+    }
+    return {name: mounts[name] for name in (*by_client.values(), *others.values())}
+
+
+def simulated_mount_table(host: Simulated) -> str:
+    """Return the mount table of a simulated client, whose mounts have the default options."""
+    kinds = {"nfs": "nfs4 rw,hard", "smb": "cifs rw,soft"}
+    return "".join(
+        f"{mount.server} {mount.path} {kinds[mount.protocol]} 0 0\n"
+        for mount in host.inventory.mounts.values()
+        if mount.host == host.name
+    )

@@ -1,0 +1,188 @@
+"""The ``nas-cut-off`` fault: drop a client's packets to the NFS or SMB port of its NAS.
+
+Only the client is changed, so the NAS needs no login and no consent. All shares of a server use the
+same connection, so they are cut off together and each must be declared.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+from pathlib import PurePosixPath
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from blackstart.drills.faults.nas import NasFault
+from blackstart.drivers.base import Site
+from blackstart.errors import Rejected
+from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values
+from blackstart.model.deadman import HOME
+from blackstart.model.inventory import NfsMount
+from blackstart.model.mount_answer import PORTS, MountState
+from blackstart.model.steps import Answers, Change, Simulated, Undo
+from blackstart.model.subjects import mounts_to_probe
+from blackstart.model.undo import DropTable, OwnTable
+
+MOUNTED = (
+    f'echo "$HOME"; findmnt --json --list --types {",".join(PROTOCOL_OF_TYPE)} '
+    "--output TARGET,SOURCE,FSTYPE,OPTIONS"
+)
+NEEDED = (HOME, "/etc/systemd/system", "/usr/bin")
+"""Paths that the dead-man timer reads, which must not be on a share that is cut off."""
+_SERVER = re.compile(r"^(//[^/]*|[^/]*:)")
+
+
+class DropServer(Change):
+    """Drop the host's own packets to and from one port of a server (nft(8)).
+
+    Packets that it forwards for its guests, and the server's other ports, are unaffected.
+    """
+
+    kind: Literal["drop-server"] = "drop-server"
+    table: OwnTable
+    address: Annotated[str, Field(pattern=r"^[0-9a-f:.]{2,45}$")]
+    port: Annotated[int, Field(ge=1, le=65535)]
+
+    def cuts_network(self) -> bool:
+        """Return ``False``, because ssh uses another port."""
+        return False
+
+    def possible(self) -> str:
+        """Return a test that nft works and that the table does not exist yet."""
+        return DropTable(table=self.table).proof()
+
+    def command(self) -> str:
+        """Return the command that creates the table and its rules in one transaction."""
+        family = "ip6" if ":" in self.address else "ip"
+        chains = " ".join(
+            f"chain {hook} {{ type filter hook {hook} priority -300; {family} {end}addr "
+            f"{self.address} meta l4proto {{ tcp, udp }} th {end}port {self.port} drop; }};"
+            for hook, end in (("output", "d"), ("input", "s"))
+        )
+        return f"printf '%s\\n' 'table inet {self.table} {{ {chains} }}' | nft -f -"
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (DropTable(table=self.table),)
+
+    def drops(self, peer: str | None, port: int) -> bool:
+        return (peer, port) == (self.address, self.port)
+
+
+@dataclass(frozen=True)
+class Share:
+    """A mounted share, with the address and port that the kernel uses for it."""
+
+    path: str
+    source: str
+    server: tuple[str, int]
+
+    @classmethod
+    def from_findmnt_row(cls, row: dict[str, str]) -> Share:
+        """Parse a row of findmnt(8) output. Raises ``KeyError`` or ``ValueError``."""
+        options = option_values(row["options"].split(","))
+        address = str(ip_address(options["addr"].partition("%")[0]))
+        usual = PORTS["nfs" if row["fstype"].startswith("nfs") else "smb"]
+        # A bind mount of a directory shows as SOURCE[/directory].
+        source = row["source"].partition("[/")[0]
+        return cls(row["target"], source, (address, int(options.get("port", 0)) or usual))
+
+    def is_part_of(self, other: Share) -> bool:
+        """Return whether this is ``other`` or a directory of it, however each names the server.
+
+        The source of a Docker volume has no server name at all: ``:/export``.
+        """
+        own, others = (PurePosixPath(_SERVER.sub("", it.source)) for it in (self, other))
+        return self.server == other.server and own.is_relative_to(others)
+
+
+@dataclass(frozen=True)
+class NasCutOff(NasFault):
+    """Cut the client ``target`` off from ``nas``, or from every declared server if ``None``."""
+
+    nas: str | None = None
+    name: str = field(default="nas-cut-off", init=False)
+    expected_states: frozenset[MountState] = field(
+        default=frozenset({MountState.HANGS, MountState.FAILS}), init=False
+    )
+
+    def mounts(self, site: Site) -> dict[str, NfsMount]:
+        """Return this client's declared mounts. Raises ``Rejected`` if there is none."""
+        mounts = {
+            name: mount
+            for name, mount in mounts_to_probe(site.inventory).items()
+            if mount.host == self.target and self.nas in (None, mount.server)
+        }
+        if not mounts:
+            raise Rejected(
+                f"the inventory declares no mount on {self.target} from {self.nas or 'a NAS'}; "
+                f"add one to `mounts:` with host: {self.target}"
+            )
+        return mounts
+
+    def changes(self, site: Site) -> tuple[Change, ...]:
+        """Return a drop rule for each server address and port that the kernel actually uses.
+
+        Raises ``Rejected`` if that would cut off an undeclared share, logins or the dead-man timer.
+        """
+        self.read_prior_state(site)  # refuses a mount that already fails, and triggers an automount
+        paths = {mount.path for mount in self.mounts(site).values()}
+        home, shares = self._read_home_and_shares(site)
+        declared = [share for share in shares if share.path in paths]
+        if missing := paths - {share.path for share in declared}:
+            raise Rejected(f"{self.target}: no share is mounted at {', '.join(sorted(missing))}")
+        servers = dict.fromkeys(share.server for share in declared)
+        for share in (it for it in shares if it.server in servers):
+            for needed in (home, *NEEDED):
+                if PurePosixPath(needed).is_relative_to(share.path):
+                    raise Rejected(
+                        f"{self.target}: {needed} is on {share.source}, so logins or the dead-man "
+                        "timer would hang without that share; drill another client"
+                    )
+            if not any(map(share.is_part_of, declared)):
+                raise Rejected(
+                    f"{self.target}: {share.source} at {share.path} would be cut off too; "
+                    "add it to `mounts:`, or unmount it for the drill"
+                )
+        return tuple(
+            DropServer(table=f"blackstart_nas_cut_{number}", address=address, port=port)
+            for number, (address, port) in enumerate(servers)
+        )
+
+    def _read_home_and_shares(self, site: Site) -> tuple[str, list[Share]]:
+        """Return the login's home directory and all mounted shares. Raises ``DriverError``."""
+        home, _, table = self.read(site, MOUNTED).partition("\n")
+        try:
+            return home, [Share.from_findmnt_row(row) for row in json.loads(table)["filesystems"]]
+        except (KeyError, TypeError, ValueError) as error:
+            raise Rejected(
+                f"the mount table of {self.target} could not be parsed: {error!r}"
+            ) from error
+
+
+def cut_off_from_nas(client: str, nas: str | None = None) -> NasCutOff:
+    """Cut a node or guest off from its NFS and SMB shares, or from those of one ``nas``."""
+    return NasCutOff(client, nas)
+
+
+def _simulated_mounts(host: Simulated) -> str:
+    rows = [
+        {
+            "target": mount.path,
+            "source": f"{mount.server}:{mount.export}",
+            "fstype": "nfs4" if mount.protocol == "nfs" else "cifs",
+            "options": f"rw,addr={host.inventory.nodes[mount.server].address}",
+        }
+        for mount in host.inventory.mounts.values()
+        if mount.host == host.name
+    ]
+    return f"/root\n{json.dumps({'filesystems': rows})}"
+
+
+CHANGES = tuple(
+    DropServer(table="blackstart_example", address=address, port=57351)
+    for address in ("198.51.100.73", "2001:db8::73")
+)
+ANSWERS: Answers = {MOUNTED: _simulated_mounts}

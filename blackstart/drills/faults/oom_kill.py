@@ -1,0 +1,388 @@
+"""The ``memory`` fault for one service: the kernel's OOM killer kills its largest process.
+
+SysRq f runs the OOM killer once, without any shortage (``out_of_memory`` in mm/oom_kill.c). systemd
+and Docker see a real kill. A lowered ``memory.max`` would instead go on killing until the cgroup
+fits, and would also hit the victim's siblings and its replacement.
+
+The kernel kills the process with the highest score. The victim gets the highest one, and a decoy of
+blackstart's gets the second highest, in case the victim ends at that moment. The drill is refused
+if any other process comes close, and in a container, where SysRq acts on the outer machine.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from dataclasses import dataclass, field
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from blackstart.drills.faults.base import (
+    SERVICE,
+    FaultPlan,
+    Final,
+    Proof,
+    Reversibility,
+    Unobserved,
+    manual_command,
+    poll_until_proven,
+)
+from blackstart.drills.faults.memory_readings import read_oom_kills
+from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
+from blackstart.drills.faults.oom_restart import (
+    RETURN_S,
+    SETTLE_S,
+    BootId,
+    Missing,
+    RestartKilled,
+    describe_missing,
+    read_missing,
+)
+from blackstart.drills.faults.oom_victims import Workloads, read_workloads
+from blackstart.drills.faults.planned_undo import PlannedUndo, run_undo_actions
+from blackstart.drills.faults.registry import changes_of
+from blackstart.drills.faults.restore.plan import with_side_effects
+from blackstart.drills.faults.restore.steps import unwrap
+from blackstart.drills.faults.service_processes import (
+    READ_TIMEOUT_S,
+    Process,
+    ProcessTable,
+    read_processes,
+    with_process_list,
+)
+from blackstart.drills.faults.service_reference import SafeName
+from blackstart.drills.faults.units import find_dependent_units
+from blackstart.drivers.base import Site
+from blackstart.drivers.sections import ShellFile
+from blackstart.errors import Rejected, scenario_error
+from blackstart.linux.cgroups import locate
+from blackstart.linux.virtualisation import SHARES_KERNEL
+from blackstart.model.network_changes import is_network_unit
+from blackstart.model.service_target import ServiceTarget
+from blackstart.model.steps import Change, Undo
+from blackstart.model.undo import EndOwnUnit, StartUnit
+from blackstart.pace import paced
+
+_SH = ShellFile(__file__)
+DECOY = "blackstart-oom-decoy.service"
+VICTIM_SCORE, DECOY_SCORE, RIVAL_SCORE = 997, 985, 950
+"""The victim's score is an unusual one, so that the undo recognises children that inherited it."""
+NEVER_KILLED = -1000
+EFFECT_S = paced(20.0)
+_MONITOR = "conmon"
+"""Never the victim: without it, Podman may be unable to start its container again."""
+_OBSTACLES = {
+    "container": "it is a container, so the OOM killer would act on the machine around it",
+    "kernel": "that needs root, /proc/sysrq-trigger, and Linux 4.13 or later",
+    "swapoff": "swapoff is running, and the kernel would kill it instead; wait until it has ended",
+    "group": "the kernel would kill everything in {}, which has memory.oom.group set",
+    "rival": "the kernel could kill {} instead, whose OOM score is almost the maximum",
+}
+KILL_RECORDS = """\
+dd if=/dev/kmsg iflag=nonblock bs=8192 2>/dev/null |
+    grep -aE '^[0-9].*(Killed process|invoked oom-killer|due to memory.oom.group)'; true"""
+"""A script that prints the kernel's records of kills; only ``oom-kill:`` has a rate limit."""
+_RECORD = re.compile(r"\d+,(\d+),[^;]*;(.*)")
+_KILLED = re.compile(r"Killed process (\d+) \((.*?)\) total-vm")
+
+
+def obstacles_script() -> str:
+    """Return the script that prints why the kernel could kill another process than ``$1``."""
+    return _with_obstacles('find_obstacles "$@"')
+
+
+def kill_script() -> str:
+    """Return the script that makes the OOM killer kill the process ``$1``."""
+    scores = {"DECOY_SCORE": DECOY_SCORE, "VICTIM_SCORE": VICTIM_SCORE}
+    return _with_obstacles(_SH("kill", DECOY=DECOY, **scores))
+
+
+def _with_obstacles(script: str) -> str:
+    obstacles = _SH("obstacles", DECOY=DECOY, RIVAL_SCORE=RIVAL_SCORE, SHARES_KERNEL=SHARES_KERNEL)
+    return with_process_list(obstacles + script)
+
+
+class ResetOomScore(Undo):
+    """Undo step: restore the score of a victim that survived, and of children that inherited it."""
+
+    kind: Literal["reset-oom-score"] = "reset-oom-score"
+    cgroup: SafeName
+    score: Annotated[int, Field(ge=-1000, le=1000)]
+
+    def command(self) -> str:
+        """Return the command that restores the score."""
+        return self._for_each_marked(f"echo {self.score} >oom_score_adj") + "; true"
+
+    def proof(self) -> str:
+        if self.score == VICTIM_SCORE:
+            return "true"
+        return f'[ -z "$({self._for_each_marked("pwd")})" ]'
+
+    def _for_each_marked(self, command: str) -> str:
+        return (
+            f"for file in $(grep -lsx {VICTIM_SCORE} /proc/[0-9]*/oom_score_adj); do "
+            f"(cd ${{file%/*}} && grep -qF -- {shlex.quote(self.cgroup)} cgroup && {command}) "
+            "2>/dev/null; done"
+        )
+
+
+class OomKillProcess(Change):
+    """Make the OOM killer kill one process; ``score`` is its own ``oom_score_adj``."""
+
+    kind: Literal["oom-kill-process"] = "oom-kill-process"
+    pid: Annotated[int, Field(gt=1)]
+    cgroup: SafeName
+    start_ticks: int
+    boot_id: BootId
+    score: int
+
+    def cuts_network(self) -> bool:
+        return is_network_unit(self.cgroup)
+
+    def obstacles_command(self) -> str:
+        """Return the command that prints why the kernel could kill another process."""
+        return shlex.join(["sh", "-c", obstacles_script(), "sh", str(self.pid), self.cgroup])
+
+    def possible(self) -> str:
+        """Return a test that the kernel would choose this process."""
+        return f'[ -z "$({self.obstacles_command()})" ]'
+
+    def command(self) -> str:
+        """Return the command that repeats that test, and then runs the OOM killer once."""
+        arguments = (str(self.pid), self.cgroup, str(self.start_ticks), self.boot_id)
+        return shlex.join(["sh", "-c", kill_script(), "sh", *arguments])
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (ResetOomScore(cgroup=self.cgroup, score=self.score), EndOwnUnit(unit=DECOY))
+
+
+@dataclass(frozen=True)
+class OomKill(PlannedUndo):
+    """Have the OOM killer kill the largest process of ``service``, which must return by itself."""
+
+    service: ServiceTarget
+    within_s: float = RETURN_S
+    name: str = "memory"
+    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+
+    @property
+    def target(self) -> str:
+        """The host of the service."""
+        return self.service.host
+
+    @property
+    def _label(self) -> str:
+        name = self.service.name
+        return name if self.service.kind == "unit" else f"the container {name}"
+
+    def plan(self, site: Site) -> FaultPlan:
+        """Choose the victim, and plan an undo that restarts its service if it does not return.
+
+        Raises ``Rejected`` if the service is not running or could not be started again, or if the
+        kernel could kill anything else.
+        """
+        host, service = self.target, self.service
+        along = find_dependent_units(site, host, service.name).along if self._is_unit else ()
+        workloads = read_workloads(site, host, until_oom=False)
+        cgroup, table = self._find_cgroup(site, workloads), read_processes(site, host)
+        victim = self._choose_victim(table, cgroup)
+        kernel = read_oom_kills(site, host)
+        change = OomKillProcess(
+            pid=victim.pid,
+            cgroup=self._find_podman_container(site, table, victim) or cgroup,
+            start_ticks=victim.start_ticks,
+            boot_id=kernel.boot_id,
+            score=victim.oom_score_adj,
+        )
+        self._require_no_obstacle(site, change)
+        expected = table.expected(service.kind, service.name, cgroup)
+        restart = RestartKilled(
+            boot_id=kernel.boot_id,
+            newest=kernel.newest,
+            uptime_s=table.uptime_s,
+            expected=tuple(entry for entry in expected if victim.pid in entry.pids),
+        )
+        undo: list[Undo] = [*change.undo(), restart, *(StartUnit(unit=unit) for unit in along)]
+        described = f"{victim.name} (PID {victim.pid}, {victim.kib // 1024} MiB) of {self._label}"
+        plan = FaultPlan(
+            fault=self.name,
+            target=host,
+            reversibility=self.reversibility,
+            blast_radius=(host, self._label, *along),
+            manual_undo_commands=tuple(
+                manual_command(site.inventory, host, action.by_hand())
+                for action in sorted(undo, key=lambda action: action is not restart)
+            ),
+            parameters={
+                "changes": [change.model_dump()],
+                SERVICE: service.as_parameter(),
+                "notices": [f"the kernel will kill {described}, and nothing else"],
+            },
+            state_before={
+                "victim": described,
+                "on_demand": service.name in workloads.on_demand,
+                **({"unit": service.name, "along": along} if self._is_unit else {}),
+            },
+            undo=tuple(undo),
+            undo_host=host,
+            needs_out_of_band=host in site.inventory.nodes
+            and any(map(is_network_unit, (cgroup, *along))),
+        )
+        return with_side_effects(site, plan)
+
+    @property
+    def _is_unit(self) -> bool:
+        return self.service.kind == "unit"
+
+    def _find_cgroup(self, site: Site, workloads: Workloads) -> str:
+        """Return the unit, or the container's short ID. Raises ``Rejected``."""
+        host, name = self.target, self.service.name
+        ids = {known: container for container, known in workloads.containers.items()}
+        if name not in (workloads.units if self._is_unit else ids):
+            raise Rejected(f"{host}: {self._label} is not running; start it, or edit `units:`")
+        if self._is_unit:
+            return name
+        query = f"docker inspect --format '{{{{.HostConfig.AutoRemove}}}}' {ids[name]}"
+        if "true" in site.runner.run(host, query, timeout_s=READ_TIMEOUT_S).stdout:
+            raise Rejected(
+                f"{host}: {self._label} is removed when it ends, so the drill could not start it "
+                "again; remove it from `units:`"
+            )
+        return ids[name][:12]
+
+    def _find_podman_container(self, site: Site, table: ProcessTable, victim: Process) -> str:
+        """Return the short ID of the Podman container in which a unit runs the victim, if any."""
+        if not any(process.name == _MONITOR for process in table.of_service(victim.service)):
+            return ""
+        command = f"cat /proc/{victim.pid}/cgroup"
+        lines = site.runner.run(self.target, command, timeout_s=READ_TIMEOUT_S).stdout.splitlines()
+        return max((locate(line.split(":", 2)[-1]).container[:12] for line in lines), default="")
+
+    def _choose_victim(self, table: ProcessTable, cgroup: str) -> Process:
+        processes = [process for process in table.long_lived(cgroup) if process.name != _MONITOR]
+        killable = [process for process in processes if process.oom_score_adj != NEVER_KILLED]
+        if not killable:
+            reason = "is exempt from the OOM killer" if processes else "has no process of its own"
+            raise Rejected(f"{self.target}: {self._label} {reason}; remove it from `units:`")
+        return max(killable, key=lambda process: process.kib)
+
+    def _require_no_obstacle(self, site: Site, change: OomKillProcess) -> None:
+        result = site.runner.run(self.target, change.obstacles_command(), timeout_s=READ_TIMEOUT_S)
+        kind, _, detail = result.stdout.partition("\n")[0].partition(" ")
+        if kind or not result.ok:
+            reason = _OBSTACLES.get(kind, "{}").format(detail or result.stderr.strip())
+            raise Rejected(
+                f"{self.target}: the OOM killer cannot be aimed at one process: {reason}"
+            )
+
+    def inject(self, site: Site, plan: FaultPlan) -> None:
+        """Run the OOM killer. Raises ``Rejected``, before any kill, if the victim has ended."""
+        (change,) = changes_of(plan)
+        run_guarded(site, plan, change.command(), change.kind, timeout_s=2 * CHANGE_TIMEOUT_S)
+        run_undo_actions(site, plan, change.undo()[:1])
+
+    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm from the kernel's log that it has killed the victim, and nothing else."""
+        host, victim, pid = (
+            self.target,
+            plan.state_before["victim"],
+            plan.parameters["changes"][0]["pid"],
+        )
+        kills: dict[int, str] = {}
+        with_group: set[int] = set()
+
+        def check_killed() -> Proof:
+            output = site.runner.run(host, KILL_RECORDS, timeout_s=READ_TIMEOUT_S).stdout
+            _collect_kills(output, _restart_step(plan).newest, pid, kills, with_group)
+            return Proof(bool(kills), f"the kernel of {host} has recorded no OOM kill")
+
+        proof = poll_until_proven(site, check_killed, bound_s=EFFECT_S, host=host)
+        if not proof.holds:
+            return proof
+        others = [f"{kills[one]} (PID {one})" for one in kills if one not in {pid, *with_group}]
+        if others:
+            relation = "as well as" if pid in kills else "instead of"
+            return Unobserved(
+                False,
+                f"the kernel of {host} killed {', '.join(others)} {relation} {victim}; check it "
+                "with: dmesg | grep oom-kill:",
+            )
+        rest = ", and nothing else"
+        if with_group - {pid}:
+            rest = " with the rest of its cgroup, which has memory.oom.group set"
+        return Proof(True, f"the OOM killer of {host} killed {victim}{rest}")
+
+    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm that the process returns, in a running service, before the undo restarts it."""
+        host, restart = self.target, _restart_step(plan)
+        dependents = [step.unit for step in map(unwrap, plan.undo) if isinstance(step, StartUnit)]
+        missing: list[Missing] = []
+
+        def check_returned() -> Proof:
+            missing.clear()
+            if read_oom_kills(site, host).boot_id != restart.boot_id:
+                return Final(False, "it has rebooted")
+            missing.extend(read_missing(site, host, restart))
+            if missing:
+                return Proof(False, "the process has not returned")
+            if down := [unit for unit in dependents if not _is_active(site, host, unit)]:
+                return Proof(
+                    False, f"stopped with {self._label}, and still down: {', '.join(down)}"
+                )
+            (entry,) = restart.expected
+            if not entry.count:
+                return Proof(
+                    True, f"{host}: {self._label} is running, and starts workers on demand"
+                )
+            return Proof(True, f"{host}: {entry.name} has returned by itself in {self._label}")
+
+        site.clock.sleep(SETTLE_S)
+        late = f"{host}, {self.within_s:.0f} s after the OOM kill"
+        proof = poll_until_proven(
+            site, check_returned, bound_s=self.within_s, host=host, otherwise=late
+        )
+        if not missing:
+            return proof
+        if plan.state_before["on_demand"]:
+            return Unobserved(False, f"{late}: {self._label} starts on demand, and was not needed")
+        result = Unobserved if missing[0].state == "optional" else Proof
+        return result(False, f"{late}: {'; '.join(describe_missing(site, host, missing))}")
+
+
+def _is_active(site: Site, host: str, unit: str) -> bool:
+    return site.runner.run(host, StartUnit(unit=unit).proof(), timeout_s=READ_TIMEOUT_S).ok
+
+
+def _collect_kills(
+    output: str, newest: int, victim: int, kills: dict[int, str], with_group: set[int]
+) -> None:
+    """Add the name of each new kill by PID, and the PIDs that died with the victim's cgroup."""
+    last, is_group_kill = 0, False
+    for record in filter(None, map(_RECORD.match, output.splitlines())):
+        if int(record[1]) <= newest:
+            continue
+        if killed := _KILLED.search(record[2]):
+            last = int(killed[1])
+            kills[last] = killed[2]
+            if is_group_kill:
+                with_group.add(last)
+        else:
+            is_group_kill = "memory.oom.group" in record[2] and last == victim
+
+
+def _restart_step(plan: FaultPlan) -> RestartKilled:
+    return next(step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilled))
+
+
+def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKill:
+    """Have the kernel's OOM killer kill the largest process of a service, and nothing else.
+
+    The process must return by itself within ``within_s`` seconds. The host's memory is not filled.
+    The service must be among the ``units:`` of the host's consent to ``memory``.
+    """
+    if not isinstance(service, ServiceTarget):
+        raise scenario_error(f"oom_kill({service!r}): pass it the fixture target_unit_or_container")
+    if type(within_s) not in (int, float) or not within_s > 0:
+        raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")
+    return OomKill(service, paced(within_s))

@@ -1,0 +1,118 @@
+"""Check the services of a plan just before its fault, and again before the undo starts them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from blackstart.drills.faults.base import FaultPlan, Final, Proof, Unobserved, poll_until_proven
+from blackstart.drills.faults.container_steps import RestoreContainer
+from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.restore.status import READ_TIMEOUT_S, Status, read_statuses
+from blackstart.drills.faults.restore.steps import RestoreService, restore_steps
+from blackstart.drivers.base import Site
+from blackstart.errors import Rejected
+from blackstart.pace import paced
+
+IDLE_S = paced(30.0)
+"""Seconds to wait for a service while nothing is starting."""
+STARTING_S = paced(300.0)
+"""Seconds to wait in all."""
+
+
+@dataclass(frozen=True, slots=True)
+class NotReturned(Proof):
+    """A negative ``Proof`` with a sentence for each independent cause, by its service's key."""
+
+    causes: Mapping[str, str]
+
+
+def side_effects(plan: FaultPlan) -> list[RestoreService]:
+    """Return the steps for the services that must return without the undo."""
+    return [step for step in restore_steps(plan.undo) if step.is_side_effect]
+
+
+def require_still_running(site: Site, plan: FaultPlan) -> None:
+    """Raise ``Rejected`` if the undo would start something that is down before the fault."""
+    host = undo_host(plan)
+    steps = [step for step in restore_steps(plan.undo) if step.service]
+    for status in read_statuses(site, host, steps):
+        if status.state == "down":
+            problem = _describe(site, host, status)[0]
+            raise Rejected(f"{host}: the fault was not injected, because {problem} already")
+
+
+def prove_side_effects_ended(site: Site, plan: FaultPlan) -> Proof:
+    """Wait until everything that went down with the target has returned by itself."""
+    host, steps = undo_host(plan), [step for step in restore_steps(plan.undo) if step.service]
+    pending: list[Status] = []
+    active_at = site.clock.monotonic()
+
+    def check_running() -> Proof:
+        nonlocal active_at
+        pending.clear()
+        pending.extend(item for item in read_statuses(site, host, steps) if item.state != "running")
+        if not any(status.step.is_side_effect for status in pending):
+            return Proof(True, f"{host}: what went down with the target has returned by itself")
+        if any(_is_returning(site, host, status) for status in pending):
+            active_at = site.clock.monotonic()
+        is_idle = site.clock.monotonic() - active_at >= IDLE_S
+        return (Final if is_idle else Proof)(False, "")
+
+    proof = poll_until_proven(site, check_running, bound_s=STARTING_S, host=host)
+    if proof.holds:
+        return proof
+    if not pending:
+        return Unobserved(False, proof.detail)
+    causes: dict[str, str] = {}
+    for status in pending:  # a service comes after those that it requires
+        step = status.step
+        if cause := next((other.key for other in step.requires if other.key in causes), None):
+            causes[cause] += f"; as a result, {step.label} does not work either"
+        elif step.service:
+            problem, fix = _describe(site, host, status)
+            text = f"{problem}, and did not recover by itself"
+            causes[step.service.key] = f"{text} ({fix})" if fix else text
+    return NotReturned(False, f"{host}: {'; '.join(causes.values())}", causes)
+
+
+def _succeeds(site: Site, host: str, test: str) -> bool:
+    return site.runner.run(host, test, timeout_s=READ_TIMEOUT_S).ok
+
+
+def _is_returning(site: Site, host: str, status: Status) -> bool:
+    service, step = status.step.service, status.step.step
+    if status.state != "down" or service is None:
+        return status.state == "starting"
+    if isinstance(step, RestoreContainer) and step.runner:  # its unit may be pulling an image
+        return not _succeeds(site, host, service.running_test())
+    return _succeeds(site, host, service.restarting_test())
+
+
+def _describe(site: Site, host: str, status: Status) -> tuple[str, str]:
+    """Return what is wrong with a service, and how to make it return by itself."""
+    step, label = status.step.step, status.step.label
+    if status.state == "waiting":
+        return f"{label} lacks a service that it requires", ""
+    if status.state == "starting":
+        return f"{label} is still starting", ""
+    if not isinstance(step, RestoreContainer):
+        return f"{label} has stopped", ""
+    container = step.container
+    if step.joins and _succeeds(site, host, container.running_test()):
+        namespace, parent = step.joins[0]
+        shared = {"net": "network", "pid": "PID", "ipc": "IPC"}[namespace]
+        return (
+            f"{label} has lost the {shared} namespace of {parent}",
+            f"restart it whenever {parent} restarts, or give it a namespace of its own",
+        )
+    fix = ""
+    has_no_policy = (
+        f"{container.inspect_command('HostConfig.RestartPolicy.Name')} | grep -qxE 'no|'"
+    )
+    if container.manager == "docker" and not step.runner and _succeeds(site, host, has_no_policy):
+        fix = (
+            "it has no restart policy; set `restart:` in its Compose file, or run: "
+            f"docker update --restart unless-stopped {container.name}"
+        )
+    return f"{label} has stopped", fix

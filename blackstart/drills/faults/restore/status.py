@@ -1,0 +1,92 @@
+"""Read how far the services of an undo are restored, and why one is not."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from blackstart.drills.faults.restore.roles import find_role_conflict
+from blackstart.drills.faults.restore.steps import RestoreService
+from blackstart.drivers.base import Site
+from blackstart.errors import DriverError, Rejected
+from blackstart.model.deadman import START_RECORDS
+from blackstart.observe.hoststate.logs import best_line, clean, clean_lines, read_failure_reason
+from blackstart.pace import paced
+
+READ_TIMEOUT_S = paced(30.0)
+PER_SERVICE_S = paced(5.0)
+
+
+class Status(NamedTuple):
+    """The progress of a step.
+
+    ``state`` is ``running``, ``starting``, ``down``, or ``waiting`` for a service that it requires.
+    """
+
+    step: RestoreService
+    state: str
+    attempts: int
+
+
+def read_statuses(site: Site, host: str, steps: Sequence[RestoreService]) -> list[Status]:
+    """Read the status of each step in one round trip. Raises ``DriverError``."""
+    if not steps:
+        return []
+    script = "".join(f"{step.status_command()}\n" for step in steps)
+    timeout_s = READ_TIMEOUT_S + PER_SERVICE_S * len(steps)
+    result = site.runner.run(host, "sh -s", stdin=script, timeout_s=timeout_s)
+    try:
+        rows = zip(steps, map(str.split, result.stdout.splitlines()), strict=True)
+        return [Status(step, state, int(attempts)) for step, (state, attempts) in rows]
+    except ValueError:
+        reason = clean(result.stderr)
+        raise Rejected(f"{host}: the state of its services could not be read: {reason}") from None
+
+
+def describe_started(site: Site, host: str, steps: Sequence[RestoreService]) -> list[str]:
+    """Return the names of the services that run because the undo started them. Does not raise."""
+    with suppress(DriverError):
+        statuses = read_statuses(site, host, steps)
+        names = (
+            step.label for step, state, attempts in statuses if attempts and state == "running"
+        )
+        return list(dict.fromkeys(names))
+    return []
+
+
+def describe_unrestored(site: Site, host: str, steps: Sequence[RestoreService]) -> str:
+    """Return why these services do not run, with their own errors. Raises ``DriverError``."""
+    statuses = read_statuses(site, host, steps)
+    sentences = [
+        _explain(site, host, status) for status in statuses if status.state in ("down", "starting")
+    ]
+    if waiting := [status.step.label for status in statuses if status.state == "waiting"]:
+        sentences.append(f"waiting for a service that they require: {', '.join(waiting)}")
+    return "; ".join(sentences)
+
+
+def _explain(site: Site, host: str, status: Status) -> str:
+    step = status.step
+    if conflict := find_role_conflict(site, step.roles):
+        return (
+            f"{step.label} was not started, because {conflict}; start it yourself once it cannot "
+            "become a second primary"
+        )
+    text = f"{step.label} is {'still starting' if status.state == 'starting' else 'not running'}"
+    if status.attempts:
+        text += f" after {status.attempts} attempt{'s' if status.attempts > 1 else ''} to start it"
+    result = site.runner.run(host, f"cat {step.record}.error", timeout_s=READ_TIMEOUT_S)
+    error = best_line(clean_lines(result.stdout.splitlines()))
+    # systemctl only refers to the journal, whereas an engine knows why a container did not start.
+    if step.service and (step.service.manager == "systemd" or not error):
+        error = (
+            read_failure_reason(site.runner, host, step.service.name, step.service.manager) or error
+        )
+    return f"{text}: {error}" if error else text
+
+
+def reset_attempts(site: Site, host: str) -> None:
+    """Allow new attempts to start the services of a host. Does not raise."""
+    with suppress(DriverError):
+        site.runner.run(host, f"rm -rf {START_RECORDS}", timeout_s=READ_TIMEOUT_S)

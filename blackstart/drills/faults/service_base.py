@@ -1,0 +1,47 @@
+"""The base classes of the faults that restart, stop or kill a service."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from dataclasses import replace
+
+from blackstart.drills.faults.base import SERVICE, FaultPlan
+from blackstart.drills.faults.on_host import HostFault
+from blackstart.drills.faults.restore.plan import with_side_effects
+from blackstart.drivers.base import Site
+from blackstart.model.service_target import ServiceTarget
+from blackstart.observe.services import names
+
+_NETWORK = f"{names.PROTECTED[names.NETWORK]}|{names.PROTECTED[names.TUNNEL]}"
+
+
+class ServiceFault(HostFault):
+    """A fault whose plan and undo include whatever goes down with its service."""
+
+    def blast_radius(self, site: Site) -> tuple[str, ...]:
+        """Return only the target, which stays up although its services may fail."""
+        return (self.target,)
+
+    def plan(self, site: Site) -> FaultPlan:
+        """Return the plan with its side effects. Raises ``DriverError``."""
+        return with_side_effects(site, super().plan(site))
+
+
+class OneServiceFault(ServiceFault):
+    """Declares its service in the plan, for the guards ``consent`` and ``out-of-band``."""
+
+    @property
+    @abstractmethod
+    def service(self) -> ServiceTarget:
+        """The unit or container to break."""
+
+    def plan(self, site: Site) -> FaultPlan:
+        """Return the plan with its service. Raises ``DriverError``."""
+        plan = super().plan(site)
+        stopped = (key.rpartition(" ")[2] for key in plan.stopped_services)
+        cuts_network = names.matches(_NETWORK, (self.service.name, *stopped))
+        return replace(
+            plan,
+            parameters={**plan.parameters, SERVICE: self.service.as_parameter()},
+            needs_out_of_band=plan.needs_out_of_band or cuts_network,
+        )

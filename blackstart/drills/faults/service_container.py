@@ -1,0 +1,168 @@
+"""Restart, stop or kill one Docker container.
+
+``docker kill`` and ``docker stop`` suspend the restart policy. A crash is therefore a SIGKILL that
+is sent to the container's first process from outside of Docker.
+"""
+
+from __future__ import annotations
+
+import json
+from abc import abstractmethod
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from blackstart.drills.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
+from blackstart.drills.faults.container_steps import (
+    KillContainer,
+    RestartContainer,
+    StopContainer,
+    inspect_command,
+)
+from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
+from blackstart.drills.faults.service_base import OneServiceFault
+from blackstart.drivers.base import Site
+from blackstart.errors import Rejected
+from blackstart.model.service_target import ServiceTarget
+from blackstart.model.steps import Change
+from blackstart.pace import paced
+
+EFFECT_S = paced(30.0)
+DEFAULT_STOP_S = 10
+_FIELDS = (
+    *("ID", "State.Status", "State.StartedAt", "HostConfig.RestartPolicy.Name"),
+    *("HostConfig.AutoRemove", "Config.StopTimeout"),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _State:
+    id: str
+    status: str
+    started_at: str
+    policy: str
+    is_removed_at_stop: bool
+    stop_s: int | None
+
+
+@dataclass(frozen=True)
+class _ContainerFault(OneServiceFault):
+    target: str
+    container: str
+
+    @property
+    def service(self) -> ServiceTarget:
+        """The container to break."""
+        return ServiceTarget(self.target, self.container, "container")
+
+    @abstractmethod
+    def change(self) -> Change:
+        """Return the one change that the fault makes."""
+
+    def changes(self, site: Site) -> tuple[Change, ...]:
+        """Return the change. Raises ``Rejected`` if the container could not be started again."""
+        state, name = self.read_state(site), f"{self.target}: the container {self.container}"
+        if state.status != "running":
+            raise Rejected(f"{name} is {state.status}")
+        if state.is_removed_at_stop:
+            raise Rejected(f"{name} was started with --rm, so it could not be started again")
+        return (self.change(),)
+
+    def read_state(self, site: Site) -> _State:
+        """Read the container's state. Raises ``DriverError``."""
+        template = "[" + ",".join(f"{{{{json .{name}}}}}" for name in _FIELDS) + "]"
+        output = self.read(site, inspect_command(self.container, template))
+        try:
+            return _State(*json.loads(output))
+        except (ValueError, TypeError):
+            raise Rejected(f"{self.target}: docker inspect printed {output[:120]!r}") from None
+
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+        """Record the container's start and stop timeout, and its scope as the unit that stops."""
+        state = self.read_state(site)
+        stop_s = DEFAULT_STOP_S if state.stop_s is None else max(state.stop_s, DEFAULT_STOP_S)
+        return {
+            "unit": f"docker-{state.id}.scope",
+            "started_at": state.started_at,
+            "stop_s": stop_s,
+        }
+
+    def apply(self, site: Site, plan: FaultPlan, change: Change) -> None:
+        """Apply the change, allowing for the container's own stop timeout."""
+        timeout_s = plan.state_before["stop_s"] + CHANGE_TIMEOUT_S
+        run_guarded(site, plan, change.command(), change.kind, timeout_s=timeout_s)
+
+    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm within 30 s that the container's old process has ended."""
+
+        def check_ended() -> Proof:
+            state, name = self.read_state(site), f"{self.target}: the container {self.container}"
+            if state.started_at != plan.state_before["started_at"]:
+                return Proof(True, f"{name} has a new process")
+            return Proof(state.status != "running", f"{name} is {state.status}")
+
+        return poll_until_proven(site, check_ended, bound_s=EFFECT_S, host=self.target)
+
+
+@dataclass(frozen=True)
+class _ReturningContainerFault(_ContainerFault):
+    within_s: float
+    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+
+    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm that the container runs again before the undo would start it."""
+
+        def check_running() -> Proof:
+            state, name = self.read_state(site), f"the container {self.container}"
+            if state.status == "running":
+                return Proof(True, f"{self.target}: {name} runs again")
+            if state.policy not in ("", "no"):
+                return Proof(False, f"{name} is {state.status}; see: docker logs {self.container}")
+            return Proof(
+                False,
+                f"{name} is {state.status}, and has no restart policy; set `restart:` in its "
+                f"Compose file, or run: docker update --restart unless-stopped {self.container}",
+            )
+
+        timeout_s = paced(self.within_s)
+        late = f"{self.target}, after {timeout_s:.0f} s"
+        return poll_until_proven(
+            site, check_running, bound_s=timeout_s, host=self.target, otherwise=late
+        )
+
+
+@dataclass(frozen=True)
+class ContainerRestart(_ReturningContainerFault):
+    """Restart a container on ``target``."""
+
+    name: str = "service-restart"
+
+    def change(self) -> Change:
+        return RestartContainer(container=self.container)
+
+
+@dataclass(frozen=True)
+class ContainerKill(_ReturningContainerFault):
+    """Kill a container on ``target``; it must run again within ``within_s``."""
+
+    name: str = "service-kill"
+
+    def change(self) -> Change:
+        return KillContainer(container=self.container)
+
+
+@dataclass(frozen=True)
+class ContainerStop(_ContainerFault):
+    """Stop a container on ``target``, and keep it down."""
+
+    name: str = "service-stop"
+
+    def change(self) -> Change:
+        return StopContainer(container=self.container)
+
+    def prove_lasting(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm that nothing has started the container again."""
+        state, name = self.read_state(site), f"the container {self.container}"
+        if state.status == "running" or state.started_at != plan.state_before["started_at"]:
+            return Proof(False, f"{self.target}: something else restarted {name}")
+        return Proof(True, f"{self.target}: {name} is {state.status}")

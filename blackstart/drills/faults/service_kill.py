@@ -1,0 +1,122 @@
+"""The ``service-kill`` fault: kill a service's main process, as a crash does.
+
+The undo starts the service, which would hide whether it restarts by itself. So the drill first
+waits for that (``prove_healed``), and fails if it does not happen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from blackstart.drills.faults.base import FaultPlan, Proof, Reversibility, poll_until_proven
+from blackstart.drills.faults.service import first_restartable_unit
+from blackstart.drills.faults.service_base import ServiceFault
+from blackstart.drills.faults.unit_steps import UnitChainChange, kill_command
+from blackstart.drills.faults.units import (
+    find_dependent_units,
+    full_unit_names,
+    read_invocation_id,
+    read_unit_states,
+)
+from blackstart.drivers.base import Site
+from blackstart.errors import scenario_error
+from blackstart.model.steps import Change, Simulated
+from blackstart.model.undo import unit_argument
+from blackstart.pace import paced
+
+EFFECT_S = paced(30.0)
+
+
+class KillMainProcess(UnitChainChange):
+    """Send SIGKILL to the main process of a unit."""
+
+    kind: Literal["kill-main-process"] = "kill-main-process"
+
+    def possible(self) -> str:
+        """Return a test that the unit has a main process."""
+        return (
+            f'[ "$(systemctl show --property=MainPID --value {unit_argument(self.unit)})" -gt 0 ]'
+        )
+
+    def command(self) -> str:
+        return kill_command(self.unit)
+
+    def simulate(self, host: Simulated) -> None:
+        host.restart(self.unit)
+
+
+@dataclass(frozen=True)
+class ServiceKill(ServiceFault):
+    """Kill the first active one of ``units`` on ``target``; it must restart within ``within_s``."""
+
+    target: str
+    units: tuple[str, ...]
+    within_s: float
+    name: str = "service-kill"
+    reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
+
+    def changes(self, site: Site) -> tuple[Change, ...]:
+        """Return the kill step. Raises ``Rejected`` if the unit could not be stopped safely."""
+        chain = find_dependent_units(
+            site, self.target, first_restartable_unit(site, self.target, self.units)
+        )
+        return (KillMainProcess(unit=chain.unit, along=chain.along),)
+
+    def read_prior_state(self, site: Site) -> Mapping[str, Any]:
+        """Record the active unit and its invocation id."""
+        unit = first_restartable_unit(site, self.target, self.units)
+        return {"unit": unit, "invocation": read_invocation_id(site, self.target, unit)}
+
+    def prove_active(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm within 30 s that the unit is down or has a new invocation id."""
+        unit, before = str(plan.state_before["unit"]), str(plan.state_before["invocation"])
+
+        def check_process_died() -> Proof:
+            state = read_unit_states(site, self.target, [unit])[unit].state
+            if state not in ("active", "reloading"):
+                return Proof(True, f"{self.target}: {unit} was killed, and is {state}")
+            if read_invocation_id(site, self.target, unit) != before:
+                return Proof(True, f"{self.target}: {unit} was killed and has already restarted")
+            return Proof(False, f"{unit} is still running with the same invocation id, {before}")
+
+        late = f"{self.target}: the service was not killed within {EFFECT_S:.0f} s"
+        return poll_until_proven(
+            site, check_process_died, bound_s=EFFECT_S, host=self.target, otherwise=late
+        )
+
+    def prove_healed(self, site: Site, plan: FaultPlan) -> Proof:
+        """Confirm that the unit and its dependents are active again before the undo runs."""
+        (change,) = plan.parameters["changes"]
+        units = [change["unit"], *change["along"]]
+
+        def check_active_again() -> Proof:
+            states = read_unit_states(site, self.target, units).values()
+            if down := [f"{it.name} is {it.state}" for it in states if it.state != "active"]:
+                return Proof(False, f"{', '.join(down)}; see Restart= in systemd.service(5)")
+            return Proof(True, f"{self.target}: {units[0]} came back by itself")
+
+        bound_s = paced(self.within_s)
+        late = f"{self.target}, {bound_s:.0f} s after the service was killed"
+        return poll_until_proven(
+            site, check_active_again, bound_s=bound_s, host=self.target, otherwise=late
+        )
+
+
+def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKill:
+    """Kill the main process of the first active one of ``units``; it must restart by itself.
+
+    ``within_s`` is the time allowed for that. Raises ``ScenarioError`` unless it is positive.
+    """
+    check_time_allowed(within_s)
+    return ServiceKill(host, full_unit_names(units), within_s)
+
+
+def check_time_allowed(within_s: float) -> None:
+    """Raise ``ScenarioError`` unless ``within_s`` is a positive number."""
+    if type(within_s) not in (int, float) or not within_s > 0:
+        raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")
+
+
+CHANGES = (KillMainProcess(unit="example.service"),)

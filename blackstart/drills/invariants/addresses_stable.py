@@ -1,0 +1,196 @@
+"""The ``addresses-stable`` invariant: every guest keeps its MAC and IP address.
+
+Four sources must agree: the guest's agent, the inventory, every DNS server, and the certificate
+that peers verify. Any one of them can be right while another is wrong. Virtual addresses belong to
+no single guest, and are checked by ``virtual-addresses-held``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.model.dhcp_assignments import lost_addresses
+from blackstart.model.differences import tolerated_paths
+from blackstart.model.facts import Observed, SiteFacts
+from blackstart.model.families import format_addresses, same_family_addresses
+from blackstart.model.inventory import Guest, Inventory
+from blackstart.model.virtual_addresses import without_virtual
+
+
+@dataclass(frozen=True, slots=True)
+class AddressesStable(ForEachDeclared[Guest]):
+    """Checks the address, DNS names and certificates of every guest that should be running."""
+
+    name: str = "addresses-stable"
+    kind = "running guest"
+
+    def targets(self, inventory: Inventory) -> Mapping[str, Guest]:
+        """Return the guests that should be running."""
+        return {name: guest for name, guest in inventory.guests.items() if guest.running}
+
+    def examine(self, findings: Findings, evidence: DrillEvidence, name: str, guest: Guest) -> str:
+        """Compare a guest's address across all sources, reporting both sides of any mismatch."""
+        before, after = (
+            without_virtual(evidence.inventory, it) for it in (evidence.before, evidence.after)
+        )
+        was = self._check_addresses_before(findings, before, name, guest)
+        now = self._check_addresses_after(findings, after, (name, guest), was)
+        self._check_next_lease(findings, evidence, name, guest)
+        names = self._check_dns_names(findings, evidence, guest)
+        certificates = self._check_certificates(findings, evidence, (name, guest), now)
+        agree = [f"{guest.mac} has {guest.address}", *names, *certificates]
+        return "; ".join(agree)
+
+    def _check_addresses_before(
+        self, findings: Findings, facts: SiteFacts, name: str, guest: Guest
+    ) -> tuple[str, ...] | None:
+        """Return the addresses of the guest's NIC before the fault, noting an existing mismatch."""
+        interfaces = findings.before(_guest_interfaces(facts, name), f"the NICs of {name}")
+        if interfaces is None:
+            return None
+        addresses = _declared_nic_addresses(interfaces, guest)
+        if str(guest.address) not in addresses:
+            findings.record_preexisting_problem(
+                f"{guest.mac} had {format_addresses(addresses)} before the fault, but the "
+                "inventory declares "
+                f"{guest.address}"
+            )
+        return addresses
+
+    def _check_addresses_after(
+        self,
+        findings: Findings,
+        facts: SiteFacts,
+        declared: tuple[str, Guest],
+        was: tuple[str, ...] | None,
+    ) -> tuple[str, ...]:
+        """Check and return the current addresses of the guest's NIC; empty if unreadable."""
+        name, guest = declared
+        observed = _guest_interfaces(facts, name)
+        interfaces = findings.after(observed, f"the NICs of {name}")
+        if interfaces is None or observed is None:
+            return ()
+        addresses = _declared_nic_addresses(interfaces, guest)
+        if guest.mac not in map(str.lower, interfaces):
+            others = format_addresses(tuple(interfaces))
+            findings.failed(f"{name} has no NIC {guest.mac}; it has {others} ({observed.source})")
+        elif str(guest.address) not in addresses:
+            findings.failed(
+                f"{guest.mac} has {format_addresses(addresses)} ({observed.source}); "
+                f"the inventory declares {guest.address}"
+            )
+        elif was is not None and guest.address.version == 4 and set(addresses) != set(was):
+            # IPv6 privacy addresses change by themselves (RFC 8981).
+            findings.failed(
+                f"{guest.mac} has {format_addresses(addresses)} ({observed.source}); before the "
+                "fault it had "
+                f"{format_addresses(was)}"
+            )
+        return addresses
+
+    def _check_next_lease(
+        self, findings: Findings, evidence: DrillEvidence, name: str, guest: Guest
+    ) -> None:
+        """Report a guest that a DHCP server would no longer give its declared address."""
+        inventory, before, after = evidence.inventory, evidence.before, evidence.after
+        for host in before.dhcp:
+            path = f"dhcp/{host}/addresses/{guest.mac}"
+            for loss in lost_addresses(before, after, host):
+                is_own = loss.client == guest.mac and str(guest.address) in loss.lost
+                if is_own and path not in tolerated_paths(inventory, before, after):
+                    findings.failed(loss.describe(name))
+
+    def _check_dns_names(
+        self, findings: Findings, evidence: DrillEvidence, guest: Guest
+    ) -> list[str]:
+        """Check that every DNS server resolves the guest's names to its address."""
+        dns = evidence.inventory.dns
+        declared = [
+            name
+            for name in guest.names
+            if dns is not None
+            and name in dns.names
+            and any(it.version == guest.address.version for it in dns.names[name].addresses)
+        ]
+        for name in declared:
+            for server in dns.servers if dns is not None else ():
+                observed = evidence.after.dns_answers.get(f"{server}/{name}")
+                answer = findings.after(observed, f"the answer of DNS server {server} for {name}")
+                if answer is None or observed is None or str(guest.address) in answer:
+                    continue
+                findings.failed(
+                    f"{name} resolves to {format_addresses(answer)} ({observed.source}); the "
+                    "inventory "
+                    f"declares {guest.address}"
+                )
+        return [f"DNS agrees for {', '.join(declared)}"] if declared else []
+
+    def _check_certificates(
+        self,
+        findings: Findings,
+        evidence: DrillEvidence,
+        declared: tuple[str, Guest],
+        now: tuple[str, ...],
+    ) -> list[str]:
+        name, guest = declared
+        endpoints = evidence.inventory.certificates
+        ours = [key for key, certificate in endpoints.items() if certificate.guest == name]
+        for key in ours:
+            if now and str(guest.address) not in now:
+                self._check_certificate_covers_new_address(findings, evidence.before, key, now)
+            self._check_certificate(findings, evidence.before, (key, guest), after=False)
+            self._check_certificate(findings, evidence.after, (key, guest), after=True)
+        return [f"certificate {', '.join(ours)} verified"] if ours else []
+
+    def _check_certificate_covers_new_address(
+        self, findings: Findings, before: SiteFacts, key: str, now: tuple[str, ...]
+    ) -> None:
+        """Report a failure if the guest's certificate does not cover its new address."""
+        seen = before.certificates.get(key)
+        carried = seen.addresses.value if seen is not None else None
+        if seen is not None and carried is not None and not set(carried) & set(now):
+            findings.failed(
+                f"certificate {key} is for {format_addresses(carried)} ({seen.addresses.source}), "
+                f"not for {format_addresses(now)}"
+            )
+
+    def _check_certificate(
+        self, findings: Findings, facts: SiteFacts, endpoint: tuple[str, Guest], *, after: bool
+    ) -> None:
+        key, guest = endpoint
+        seen = facts.certificates.get(key)
+        read = findings.after if after else findings.before
+        wrong = findings.failed if after else findings.record_preexisting_problem
+        carried = read(seen.addresses if seen else None, f"the addresses in certificate {key}")
+        verified = read(seen.verified if seen else None, f"the validity of certificate {key}")
+        when = "" if after else " before the fault"
+        if carried is not None and seen is not None and str(guest.address) not in carried:
+            wrong(
+                f"certificate {key} is for {format_addresses(carried)}{when} "
+                f"({seen.addresses.source}); "
+                f"the inventory declares {guest.address}"
+            )
+        elif verified is False and seen is not None:
+            wrong(f"certificate {key} failed verification{when} ({seen.verified.source})")
+
+
+def _guest_interfaces(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ...]]] | None:
+    guest = facts.guests.get(name)
+    return guest.interfaces if guest is not None else None
+
+
+def _declared_nic_addresses(
+    interfaces: dict[str, tuple[str, ...]], guest: Guest
+) -> tuple[str, ...]:
+    """Return the addresses of the guest's NIC that are in the declared address's family."""
+    cards = interfaces.items()
+    found = [item for key, items in cards if key.lower() == guest.mac for item in items]
+    return same_family_addresses((address.partition("/")[0] for address in found), guest.address)
+
+
+def addresses_stable() -> AddressesStable:
+    """Require that hosts and guests keep their addresses, and that DNS and certificates agree."""
+    return AddressesStable()

@@ -1,0 +1,176 @@
+"""The ``came-back`` invariant: each host runs, answers, keeps and filters what it did before."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date
+
+from blackstart.model.fixes import (
+    append_fix,
+)
+from blackstart.model.host_comparison import HostComparison
+from blackstart.model.inventory import Inventory
+from blackstart.model.monitor_results import MonitorResults
+from blackstart.model.races import LostRace
+from blackstart.model.sudo import for_login_of
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.observe.hoststate.assessment import Assessment, ItemResult, assess
+from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.comparison import Rules, rules_for
+from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.dns_losses import (
+    DnsLoss,
+    describe_symptoms,
+    dns_losses,
+    group_symptoms,
+)
+from blackstart.observe.hoststate.fault_window import FaultWindow
+from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
+from blackstart.observe.hoststate.logs import edited_access_files
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.onsets import with_onsets
+from blackstart.observe.hoststate.startup.lost_races import with_lost_races
+from blackstart.observe.hoststate.storage.failures import DAMAGED
+
+NAME = "came-back"
+
+
+@dataclass(frozen=True, slots=True)
+class HostRecord:
+    """One host's states around a fault.
+
+    Attributes:
+        error: Why the state that is ``None`` could not be read.
+        logs: The log of each unit or container that has lost something.
+        lockout_risks: The saved settings that could explain a lost login.
+        is_optional: Whether it is a guest without a login, which need not be readable.
+        peers: The names of the site's services by ``ADDRESS:PORT``.
+        races: The boot race behind each loss that has one, by key.
+        fault: The drill's fault, on this host's clock.
+    """
+
+    before: HostState | None
+    after: HostState | None = None
+    error: str = ""
+    logs: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    lockout_risks: Sequence[str] = ()
+    is_optional: bool = False
+    peers: Mapping[str, str] = field(default_factory=dict)
+    races: Mapping[str, LostRace] = field(default_factory=dict)
+    fault: FaultWindow | None = None
+    monitors: MonitorResults = field(default_factory=MonitorResults)
+
+    def rules(self, inventory: Inventory, host: str) -> Rules:
+        """Return the rules by which this host's states are compared."""
+        return replace(rules_for(inventory, host, self.peers), fault=self.fault)
+
+    def assess(self, inventory: Inventory, host: str, today: date) -> Assessment | None:
+        """Compare the two states; return ``None`` if one of them could not be read."""
+        if self.before is None or self.after is None:
+            return None
+        rules, tolerate = self.rules(inventory, host), inventory.tolerate
+        result = assess(host, self.before, self.after, rules, tolerate=tolerate, today=today)
+        result = with_diagnoses(with_lost_races(result.with_logs(self.logs), self.races))
+        result = with_onsets(result, self.fault)
+        losses = (
+            replace(loss, explanation=loss.explanation + self.monitors.describe_effects(loss.path))
+            for loss in result.losses
+        )
+        return replace(result, losses=tuple(losses))
+
+
+def judge_hosts(
+    inventory: Inventory, records: Mapping[str, HostRecord], today: date, *, twin: bool = False
+) -> list[tuple[list[Judgement], HostComparison]]:
+    """Judge each host, and report a lost resolver or Kubernetes workload only once."""
+    results = {host: record.assess(inventory, host, today) for host, record in records.items()}
+    symptoms = group_symptoms(
+        loss for result in results.values() if result for loss in dns_losses(result)
+    )
+    reported = {symptom.path for group in symptoms.values() for symptom in group}
+    return [
+        _judge_result(inventory, result, reported, symptoms, twin=twin)
+        if result
+        else judge_unreadable(host, records[host], twin=twin)
+        for host, result in results.items()
+    ]
+
+
+def judge_host(
+    inventory: Inventory, host: str, record: HostRecord, today: date, *, twin: bool = False
+) -> tuple[list[Judgement], HostComparison]:
+    """Return one judgement for each cause of a loss, or one for the host, and the table of both."""
+    return judge_hosts(inventory, {host: record}, today, twin=twin)[0]
+
+
+def _judge_result(
+    inventory: Inventory,
+    result: Assessment,
+    reported: set[str],
+    symptoms: Mapping[str, Sequence[DnsLoss]],
+    *,
+    twin: bool,
+) -> tuple[list[Judgement], HostComparison]:
+    """Judge one host, without the losses that are ``reported`` with another."""
+    host = result.host
+    results = result.brief_results(Verdict.UNPROVEN if twin else Verdict.FAIL)
+    if results:
+        own = [
+            replace(item, reason=item.reason + describe_symptoms(symptoms.get(item.path, ())))
+            for item in results
+            if (cluster_wide_item(item.path) or item.path) not in reported
+        ]
+        failed = (item.path for item in own if item.verdict is Verdict.FAIL)
+        reported.update(filter(None, map(cluster_wide_item, failed)))
+        changes = tuple(f"changed: {text}" for text in result.named_changes)
+        own[:1] = [replace(item, evidence=(*item.evidence, *changes)) for item in own[:1]]
+        return [_judge_item(inventory, host, item) for item in own], result.table
+    passed = _judgement(
+        host,
+        Verdict.PASS,
+        "; ".join(
+            (result.describe_pass(inventory.compare), *result.changes.moves, *result.named_changes)
+        ),
+        *(f"warning: {it.text_with_fix}" for it in result.warnings if it.fix),
+        *(f"not compared: {it}" for it in result.uncompared),
+    )
+    return [passed], result.table
+
+
+def judge_damage(
+    inventory: Inventory, host: str, record: HostRecord, today: date
+) -> list[Judgement]:
+    """Return a failure for each damaged file system, which needs no wait for the recovery."""
+    result = record.assess(inventory, host, today)
+    results = result.results() if result is not None else ()
+    return [_judge_item(inventory, host, item) for item in results if item.problem.kind == DAMAGED]
+
+
+def _judge_item(inventory: Inventory, host: str, item: ItemResult) -> Judgement:
+    reason = append_fix(item.reason, for_login_of(host, inventory, item.problem.fix_on(host)))
+    return _judgement(host, item.verdict, reason, *item.evidence)
+
+
+def _judgement(host: str, verdict: Verdict, reason: str, *evidence: str) -> Judgement:
+    return Judgement(name=NAME, target=host, verdict=verdict, reason=reason, evidence=evidence)
+
+
+def judge_unreadable(
+    host: str, record: HostRecord, *, twin: bool
+) -> tuple[list[Judgement], HostComparison]:
+    """Judge a host that could not be read before the fault, or after it."""
+    error = record.error.removeprefix(f"{host}: ") or "the drill ended first"
+    if record.before is None and record.is_optional:
+        return [], HostComparison(host=host, uncompared=(f"the inside of the guest: {error}",))
+    if record.before is None:
+        reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
+    else:
+        reason = f"the login worked before the fault, and now fails: {error}"
+        reason += "".join(f"; {it}" for it in record.lockout_risks[:3])
+        if files := edited_access_files(record.before):
+            reason += f"; edited since the previous boot: {join_first_names(files, 4)}"
+        is_lost = bool(record.error) and not twin
+        verdict = Verdict.FAIL if is_lost else Verdict.UNPROVEN
+    judgement = Judgement(name=NAME, target=host, verdict=verdict, reason=reason)
+    return [judgement], HostComparison(host=host, uncompared=(reason,))

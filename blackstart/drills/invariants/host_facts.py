@@ -1,0 +1,70 @@
+"""Compare a host's facts by the rules of ``hoststate``, where its whole state was not read.
+
+A simulated host has only facts: its failed units, its mounts and its addresses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+from blackstart.model import facts
+from blackstart.model.differences import NOTHING, Difference
+from blackstart.model.observed import Observed
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.model import HostState, Interface, Mount, Unit, Units
+from blackstart.observe.hoststate.subjects.mounts import KERNEL_NAME, is_lasting_mount
+
+
+def host_differences(
+    host: str, before: facts.HostFacts, after: facts.HostFacts
+) -> Iterator[Difference]:
+    """Yield what a host has lost, under the paths of its facts."""
+    for problem in compare(_as_state(before), _as_state(after)).lost:
+        is_unit = problem.part == "units"
+        yield Difference(
+            path=f"hosts/{host}/{'failed_units' if is_unit else problem.part}/{problem.subject}",
+            before=NOTHING if is_unit else problem.before,
+            after="present" if is_unit else problem.after or NOTHING,
+            klass="set",
+        )
+
+
+def _as_state(host: facts.HostFacts) -> HostState:
+    def convert(fact: Observed[Any], to_part: Callable[[Any], Any]) -> dict[str, Any]:
+        value = to_part(fact.value) if fact.known else None
+        return {"source": fact.source, "value": value, "error": fact.error}
+
+    return HostState.model_validate(
+        {
+            "units": convert(host.failed_units, _units),
+            "mounts": convert(host.mounts, _mounts),
+            "addresses": convert(host.addresses, _addresses),
+        }
+    )
+
+
+def _units(failed: Iterable[str]) -> Units:
+    return Units(state="running", units=dict.fromkeys(failed, Unit(active="failed", sub="failed")))
+
+
+def _mounts(mounts: Iterable[facts.Mount]) -> dict[str, Mount]:
+    return {
+        it.target: Mount(
+            source=it.source,
+            type=it.fstype,
+            identity="" if KERNEL_NAME.fullmatch(it.source) else it.source,
+        )
+        for it in mounts
+        if is_lasting_mount(it.target, it.fstype)
+    }
+
+
+def _addresses(interfaces: Mapping[str, Iterable[str]]) -> dict[str, Interface]:
+    """Return the IPv4 addresses; the facts do not say which IPv6 addresses are temporary."""
+    return {
+        address: Interface(name=name)
+        for name, addresses in interfaces.items()
+        for address in addresses
+        if ":" not in address and name != "lo"
+    }

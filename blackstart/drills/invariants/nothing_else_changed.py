@@ -1,0 +1,146 @@
+"""The ``nothing-else-changed`` invariant: a drill leaves no unexpected change behind.
+
+Every difference must be an expected effect of the fault, known to be volatile, or tolerated in the
+inventory. The other invariants check specific facts; this one compares all of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import date
+
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.invariants.findings import Findings
+from blackstart.drills.invariants.host_facts import host_differences
+from blackstart.model.closed import is_nas_without_login
+from blackstart.model.differences import (
+    Difference,
+    compare,
+    describe_uncompared_facts,
+    find_expired_tolerance,
+    unexpected_differences,
+)
+from blackstart.model.fault_table import kind_of
+from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import subject
+from blackstart.model.verdict import Judgement
+from blackstart.model.virtual_addresses import without_virtual
+
+
+@dataclass(frozen=True, slots=True)
+class NothingElseChanged:
+    """Compares all facts before and after a drill; ``today`` decides which tolerances apply."""
+
+    today: date
+    name: str = "nothing-else-changed"
+
+    def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
+        """Return a single judgement for the whole site."""
+        inventory = evidence.inventory
+        findings = Findings(self.name, inventory.site)
+        found = differences_after_drill(evidence)
+        found = tuple(item for item in found if not _is_inside_stopped_guest(item.path, inventory))
+        for item in unexpected_differences(found, inventory.tolerate, self.today):
+            findings.failed(
+                f"{item}{_fix_hint(item)}{self._expired_tolerance_hint(item, inventory)}"
+            )
+        closed = _unaffected_nas_without_login(evidence)
+        for line in describe_uncompared_facts(inventory, evidence.before, evidence.after):
+            path = line.split()[0]
+            if path.startswith(tuple(f"hosts/{name}/" for name in closed)):
+                findings.seen(f"could not be read: {line}")
+            elif not _is_inside_stopped_guest(path, inventory):
+                findings.unproven(line)
+        declared = [item for item in found if item.klass != "volatile" and not item.unread]
+        for item in declared:
+            findings.seen(f"{item.klass}: {item}")
+        good = f"no unexpected changes (expected or tolerated changes: {len(declared)})"
+        if closed:
+            good += f"; not inspected: {', '.join(closed)} (`ssh: none`)"
+        if others := len(evidence.before.undeclared_guest_states):
+            good += f"; undeclared guests compared: {others}"
+        return (findings.judgement(good),)
+
+    def _expired_tolerance_hint(self, item: Difference, inventory: Inventory) -> str:
+        gone = find_expired_tolerance(item.path, inventory.tolerate, self.today)
+        return f" (tolerated until {gone.until})" if gone is not None else ""
+
+
+def rebooted_hosts(evidence: DrillEvidence) -> frozenset[str]:
+    """Return the hosts that the drill's faults rebooted."""
+    if not kind_of(evidence.fault).reboots:
+        return evidence.rebooted_by_follow_ups
+    return frozenset(name for name in evidence.blast_radius if name in evidence.inventory.nodes)
+
+
+def hosts_with_expected_oom_kill(evidence: DrillEvidence) -> frozenset[str]:
+    """Return the hosts on which the fault deliberately causes an OOM kill."""
+    killing = kind_of(evidence.fault).kills
+    others = set(evidence.blast_radius) - {evidence.target}
+    return frozenset({evidence.target}) if killing and others else frozenset()
+
+
+def differences_after_drill(evidence: DrillEvidence) -> tuple[Difference, ...]:
+    """Return every difference after the drill, with the fault's expected effects marked."""
+    was, now = (
+        without_virtual(evidence.inventory, facts) for facts in (evidence.before, evidence.after)
+    )
+    rebooted = rebooted_hosts(evidence)
+    found = compare(was, now, rebooted=rebooted, filled=hosts_with_expected_oom_kill(evidence))
+    for host in sorted((was.hosts.keys() & now.hosts.keys()) - evidence.compared_hosts):
+        found += tuple(host_differences(host, was.hosts[host], now.hosts[host]))
+    # ``came-back`` judges these, and knows which of their changes are harmless.
+    judged = tuple(
+        path
+        for host in evidence.compared_hosts
+        for path in (
+            f"hosts/{host}/system_state",
+            *[f"hosts/{host}/kernel"] * (host in rebooted),
+            f"undeclared/{host}/containers",
+        )
+    )
+    return tuple(
+        difference
+        for difference in found
+        if not difference.path.startswith(judged)
+        and not is_start_of_guest(difference.path, evidence.compared_guests)
+    )
+
+
+def is_start_of_guest(path: str, guests: Collection[str]) -> bool:
+    """Return whether a fact says that one of these undeclared guests runs, or has booted."""
+    return path.removeprefix("undeclared/").removesuffix("/inside/booted") in guests
+
+
+def _unaffected_nas_without_login(evidence: DrillEvidence) -> tuple[str, ...]:
+    """Return each unaffected NAS that has no login and is only observed through its clients."""
+    inventory, hit = evidence.inventory, {evidence.target, *evidence.blast_radius}
+    closed = (name for name in inventory.nodes if is_nas_without_login(inventory, name))
+    return tuple(name for name in closed if hit.isdisjoint({name, subject("node", name)}))
+
+
+def _is_inside_stopped_guest(path: str, inventory: Inventory) -> bool:
+    """Return whether a fact path describes the inside of a guest that is declared as off."""
+    steps = path.split("/")
+    if len(steps) < 3 or steps[0] != "guests" or steps[2] not in {"booted", "interfaces"}:
+        return False
+    guest = inventory.guests.get(steps[1])
+    return guest is not None and not guest.running
+
+
+def _fix_hint(item: Difference) -> str:
+    """Return the suggested fix for an undeclared guest or mount that did not come back."""
+    if not item.path.startswith("undeclared/"):
+        return ""
+    if item.path.count("/") > 2:
+        return f"; repair it, or accept it with `tolerate: [{{path: '{item.path}', ...}}]`"
+    return (
+        "; start the guest and make it start at boot (onboot, autostart), declare it in "
+        f"`guests:`, or accept the change with `tolerate: [{{path: {item.path}, ...}}]`"
+    )
+
+
+def nothing_else_changed(today: date) -> NothingElseChanged:
+    """Require that nothing on the site changes except what is expected or tolerated."""
+    return NothingElseChanged(today)

@@ -1,0 +1,40 @@
+"""The ``services-answer`` invariant: every declared service responds again within its budget.
+
+A container can be running on a booted guest while nothing listens at the service's address. Only
+probing the service itself shows that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.invariants.findings import Findings, ForEachDeclared
+from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
+from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import subject
+
+
+@dataclass(frozen=True, slots=True)
+class ServicesAnswer(ForEachDeclared[float]):
+    """Checks that every declared service responds again within its budget."""
+
+    name: str = "services-answer"
+    kind = "service"
+
+    def targets(self, inventory: Inventory) -> Mapping[str, float]:
+        """Return the budget of each declared service, keyed by name."""
+        return {name: service.budget for name, service in inventory.services.items()}
+
+    def examine(
+        self, findings: Findings, evidence: DrillEvidence, name: str, budget_s: float
+    ) -> str:
+        """Check the service's probes against its budget."""
+        seen = check_recovery_budget(findings, evidence, subject("service", name), budget_s)
+        return describe_slowest_recovery(seen, budget_s)
+
+
+def services_answer() -> ServicesAnswer:
+    """Require that every declared service responds again within its budget."""
+    return ServicesAnswer()

@@ -1,0 +1,1 @@
+"""The guards, grouped by topic. ``blackstart.drills.safety.guard`` defines their order."""

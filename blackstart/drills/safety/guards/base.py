@@ -1,0 +1,157 @@
+"""The ``Guard`` protocol, its input and result types, and helpers that guards share."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, Protocol
+
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.safety.terms import Terms
+from blackstart.drivers.base import Site
+from blackstart.model.closed import is_nas_without_login
+from blackstart.model.cluster import Cluster, View
+from blackstart.model.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.facts import Observed, SiteFacts
+from blackstart.model.guest_ids import proxmox_cluster_members
+from blackstart.model.impact import Impact, impact
+from blackstart.observe.clusters.merge import merge
+from blackstart.observe.clusters.read import read_with_peers
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The input of a guard: the site, the run's options, the fault's plan and the current facts."""
+
+    site: Site
+    terms: Terms
+    plan: FaultPlan
+    facts: SiteFacts
+    views: dict[str, View] = field(default_factory=dict)
+    """The machines' views of their clusters, which the guards of one run share."""
+
+    @property
+    def impact(self) -> Impact:
+        """What the fault takes down, with each guest on the node where it runs now."""
+        return impact(self.plan, self.site.inventory, self.facts)
+
+    @property
+    def expected_down(self) -> frozenset[str]:
+        """The nodes and guests that are expected to go down, without ``node/`` or ``guest/``."""
+        return frozenset(self.impact.hosts)
+
+    @property
+    def lease_clients(self) -> tuple[str, ...]:
+        """The hosts that keep running, but lose their addresses during an outage of DHCP."""
+        return tuple(self.plan.parameters.get(LEASE_CLIENTS, ()))
+
+    @property
+    def clusters(self) -> tuple[Cluster, ...]:
+        """The site's clusters. Other machines are read only if an affected one is a member."""
+        reader, views = self.site.cluster_views, self.views
+        if reader is None:
+            return merge(self.site.inventory, {}, facts=self.facts)
+        machines = {*self.expected_down, self.plan.target}
+        read_with_peers(reader, views, machines, self.plan.stopped_services)
+        return merge(reader.inventory, views, facts=self.facts)
+
+    @property
+    def affected_nodes(self) -> tuple[str, ...]:
+        """The nodes that the fault or its undo affects, in inventory order."""
+        guests = self.impact.inventory.guests
+        concerned = {
+            *self.plan.nodes_down,
+            *self.expected_down,
+            self.plan.target,
+            self.plan.undo_host,
+        }
+        hosted = concerned - ({*self.lease_clients} - {self.plan.target})
+        concerned |= {guests[name].node for name in guests if name in hosted}
+        return tuple(name for name in self.site.inventory.nodes if name in concerned)
+
+    @property
+    def unaffected_nas_without_login(self) -> tuple[str, ...]:
+        """The NAS nodes without a login that the fault does not affect.
+
+        Their health can only be judged from their clients' mounts.
+        """
+        nodes, touched = self.site.inventory.nodes, self.affected_nodes
+        closed = (name for name in nodes if is_nas_without_login(self.site.inventory, name))
+        return tuple(name for name in closed if name not in touched)
+
+    @property
+    def members_down(self) -> tuple[str, ...]:
+        """The cluster members that the fault takes down, or off the network."""
+        leased = (name for name in self.lease_clients if name in self.site.inventory.nodes)
+        return proxmox_cluster_members(self.site.inventory, (*self.plan.nodes_down, *leased))
+
+
+@dataclass(frozen=True, slots=True)
+class Pass:
+    """A guard's approval, with the evidence for it."""
+
+    because: str
+
+
+class AsksOwner(str):
+    """A refusal that only the user can lift, by giving permission.
+
+    A simulated drill reports such a refusal, but runs anyway.
+    """
+
+    __slots__ = ()
+
+
+IN_MEMORY = "the drill is simulated, so nothing real is broken"
+"""The waiver that journals store for a refusal that a simulated drill ignores.
+
+Reports recognise such refusals by this exact value, so it must not change.
+"""
+GuardResult = str | Pass | None
+"""A guard's result: a refusal message, an approval with evidence, or ``None`` to approve."""
+
+
+class Guard(Protocol):
+    """A precondition of a drill."""
+
+    name: str
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Return a refusal message with its fix, or an approval. May raise ``DriverError``."""
+
+
+@dataclass(frozen=True, slots=True)
+class GuardRecord:
+    """The recorded result of one guard; ``refusal`` is ``None`` if it passed.
+
+    ``waived`` is the user's reason for overriding the refusal in this run, and ``because`` is the
+    evidence for a pass.
+    """
+
+    guard: str
+    refusal: str | None
+    waived: str | None = None
+    because: str = ""
+
+    @property
+    def blocks_drill(self) -> bool:
+        """Whether the guard refused and was not waived, which prevents the drill."""
+        return self.refusal is not None and self.waived is None
+
+    @property
+    def display_text(self) -> str:
+        """The result as it is shown to the user."""
+        if self.refusal is None:
+            return f"passed: {self.because}" if self.because else "passed"
+        if self.waived == IN_MEMORY:
+            return f"{self.refusal} (ignored in a simulated drill)"
+        return f"{self.refusal}" + (f" (waived: {self.waived})" if self.waived else "")
+
+
+def unreadable_refusal(what: str, seen: Observed[Any]) -> str:
+    """Return the refusal message for a fact that could not be read."""
+    return f"could not determine {what} ({seen.source}: {seen.error or 'no value'})"
+
+
+def skipped_hosts_note(what: str, hosts: tuple[str, ...]) -> str:
+    """Return a suffix that names the hosts skipped for lack of a login, or an empty string."""
+    return f"; not checked: {what} {', '.join(hosts)} (`ssh: none`)" if hosts else ""

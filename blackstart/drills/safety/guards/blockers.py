@@ -1,0 +1,29 @@
+"""The guard against drilling a host that is already known not to come back."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from blackstart.drills.safety.guards.base import Pass, Request
+from blackstart.runtime.invocation import blackstart_command
+
+MAX_NAMED = 3
+
+
+@dataclass(slots=True)
+class NoKnownBlocker:
+    """With ``--refuse-blockers``, refuses a drill whose target has an open critical finding."""
+
+    name: str = "blockers"
+
+    def refuse(self, request: Request) -> str | Pass | None:
+        """Return the first blockers with their remedies, if they refuse the drill."""
+        blockers = request.terms.blockers(request.plan)
+        if not blockers:
+            return None
+        if not request.terms.refuse_blockers:
+            return Pass("open blockers are only a warning without --refuse-blockers")
+        named = [*blockers[:MAX_NAMED]]
+        if others := len(blockers) - len(named):
+            named.append(f"{others} more; see: {blackstart_command('findings list')}")
+        return f"{'; also '.join(named)}; or add --waive {self.name}=REASON"

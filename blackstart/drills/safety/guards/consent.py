@@ -1,0 +1,211 @@
+"""Guards on permission: arming, consent, halts, open faults and the maintenance window."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, date, datetime
+from pathlib import Path
+
+from blackstart.drills.faults.base import ONLY_BY_NAME, SERVICE, FaultPlan
+from blackstart.drills.safety.drill_cache import DrillCache
+from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.drills.safety.halt import halt_reason
+from blackstart.drills.safety.journal import FILE_NAME, journals
+from blackstart.drills.safety.open_faults import find_open_faults
+from blackstart.drills.safety.terms import Terms
+from blackstart.drivers.base import Site
+from blackstart.errors import DriverError
+from blackstart.model.consent_entry import Consent
+from blackstart.model.consent_hint import consent_hint
+from blackstart.model.fault_parameters import BY_NAME, UNITS, Value, is_at_least
+from blackstart.model.quantities import format_duration
+from blackstart.model.service_target import ServiceTarget
+from blackstart.model.site_kind import SiteKind
+from blackstart.model.strength import Strength
+from blackstart.observe.services.choice import missing_consent
+from blackstart.observe.services.collect import read_services
+from blackstart.runtime.invocation import blackstart_command
+
+TOLERATED_S = 86_400.0
+"""Seconds by which a journal may be newer than the clock; consents only have whole days."""
+
+
+def clock_is_behind(drills: Path, now: float) -> str | None:
+    """Return an error message if a journal is dated after ``now`` (Unix time), else ``None``.
+
+    A machine without a clock battery boots in the past, where expired consents and waivers would be
+    valid again. Raises ``JournalError`` if the directory cannot be read.
+    """
+    times = _LAST_ENTRY_TIMES.readable(journal.parent for journal in journals(drills))
+    newest = max(((at, path / FILE_NAME) for path, at in times.items()), default=None)
+    if newest is None or newest[0] <= now + TOLERATED_S:
+        return None
+    said, wrote = (f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d}" for at in (now, newest[0]))
+    return (
+        f"this machine's clock says {said}, but the journal {newest[1]} is dated {wrote}; set the "
+        "clock, or move that journal away if its date is wrong"
+    )
+
+
+def _last_entry_time(directory: Path) -> float:
+    """Return the time of a journal's last entry, or 0 if it is damaged (another guard refuses)."""
+    journal = directory / FILE_NAME
+    try:
+        lines = journal.read_bytes() if journal.is_file() else b""
+        return float(json.loads(lines.rstrip(b"\n").rpartition(b"\n")[2])["wall"])
+    except (OSError, ValueError, KeyError, TypeError):
+        return 0.0
+
+
+_LAST_ENTRY_TIMES = DrillCache("end-times", float, _last_entry_time)
+
+
+class Armed:
+    """Requires that the command line names this site with ``--arm``."""
+
+    name = "armed"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse unless ``--arm`` has exactly the name of this site."""
+        site = request.site.inventory.site
+        if request.terms.armed == site:
+            return None
+        if request.terms.plan_only and request.terms.armed is None:
+            return Pass(f"a plan changes nothing; to run the drill, add --arm {site}")
+        given = (
+            "the site is not armed for drills"
+            if request.terms.armed is None
+            else f"--arm names {request.terms.armed!r}"
+        )
+        return f"{given}; to allow faults on this site, add --arm {site}"
+
+
+class Consented:
+    """Requires an unexpired ``may_break:`` entry for the fault on every target."""
+
+    name = "consent"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse if a target has no consent for this fault in the inventory, or it has expired."""
+        plan, inventory = request.plan, request.site.inventory
+        now = request.site.clock.wall()
+        if behind := clock_is_behind(request.terms.drills, now):
+            return behind
+        today = datetime.fromtimestamp(now, UTC).date()
+        for target in plan.consent_required_from or (plan.target,):
+            consent = inventory.may_break(target).get(plan.fault)
+            excess = _values_beyond(consent, plan)
+            hint = consent_hint(inventory, target, {plan.fault: excess}, today)
+            if consent is None:
+                return f"{target} has not opted in to {plan.fault}; {hint}"
+            if today > consent.until:
+                return (
+                    f"the consent of {target} to {plan.fault} expired on {consent.until}; extend "
+                    "`until:` under its may_break in the inventory"
+                )
+            if excess:
+                values = Strength(values=excess).describe()
+                return f"the consent of {target} to {plan.fault} does not allow {values}; {hint}"
+        if (why := plan.parameters.get(ONLY_BY_NAME)) and not request.terms.named:
+            scenario = request.terms.scenario.partition("[")[0]
+            return f"{why}, so this drill runs only when selected by name: -k {scenario}"
+        return _refuse_service(request.site, plan, today)
+
+
+def _refuse_service(site: Site, plan: FaultPlan, today: date) -> str | None:
+    """Refuse unless ``units:`` allows the plan's service, as the host runs it now."""
+    if SERVICE not in plan.parameters or site.kind is not SiteKind.REAL:
+        return None
+    host, fault = plan.target, plan.fault
+    try:
+        services = read_services(site.runner, host)
+    except DriverError as error:
+        return f"the services that `units:` allows on {host} could not be read: {error}"
+    target = ServiceTarget(host, **plan.parameters[SERVICE])
+    consent = site.inventory.may_break(host)[fault]
+    missing = missing_consent(services, consent.units, fault, target, consent.exclude_units)
+    if missing is None:
+        return None
+    problem, names = missing
+    text = f"the consent of {host} to {fault} does not cover this drill: {problem}"
+    if not names:
+        return text
+    return f"{text}; {consent_hint(site.inventory, host, {fault: {UNITS.name: names}}, today)}"
+
+
+def _values_beyond(consent: Consent | None, plan: FaultPlan) -> dict[str, Value]:
+    """Return the planned values that are stronger than a consent allows."""
+    strength, excess = plan.strength, {}
+    for name, value in strength.values.items():
+        limit = consent.limit_of(BY_NAME[name]) if consent is not None else None
+        if not is_at_least(limit or strength.defaults.get(name), value):
+            excess[name] = value
+    return excess
+
+
+class NotHalted:
+    """Requires that drills on this site have not been stopped with ``blackstart halt``."""
+
+    name = "not-halted"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse between ``blackstart halt`` and ``blackstart resume``."""
+        reason = halt_reason(request.terms.leases, request.site.inventory.site)
+        return (
+            f"{reason}; to allow drills again, run: {blackstart_command('resume')}"
+            if reason
+            else None
+        )
+
+
+class NothingOpen:
+    """Requires that no earlier drill of this site has left a fault open."""
+
+    name = "nothing-open"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse while a fault is open or a journal is unreadable."""
+        return describe_open_faults(request.site, request.terms)
+
+
+def describe_open_faults(site: Site, terms: Terms) -> str | None:
+    """Describe the faults that earlier drills left open and how to fix them, or return ``None``."""
+    name = site.inventory.site
+    found = find_open_faults(terms.drills, name, terms.leases, since=site.made_at)
+    said = []
+    if found.open:
+        faults = "; ".join(str(fault) for fault in found.open)
+        said.append(
+            f"an earlier fault is not confirmed reverted: {faults}; revert it with: "
+            f"{blackstart_command('recover')}"
+        )
+    said += [f"a journal cannot be trusted: {error}" for error in found.unread]
+    return "; ".join(said) or None
+
+
+class WithinWindow:
+    """Requires that the drill's whole time budget fits into the declared maintenance window."""
+
+    name = "window"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse outside the window, or if it closes before the drill's budget is used up."""
+        window = request.site.inventory.window
+        if window is None:
+            return Pass("the inventory declares no maintenance window")
+        declared = (
+            f"{', '.join(window.days)} {window.opens:%H:%M}-{window.closes:%H:%M} {window.timezone}"
+        )
+        left_s = window.open_for_s(request.site.clock.wall())
+        if left_s is None:
+            return (
+                f"the current time is outside the maintenance window ({declared}); run the drill "
+                "during the window, or waive the guard 'window'"
+            )
+        longest_s = request.terms.budget_s + request.plan.strength.duration_s
+        if left_s < longest_s:
+            return (
+                f"the maintenance window ({declared}) closes in {format_duration(left_s)}, but "
+                f"the drill may take {format_duration(longest_s)}; start earlier"
+            )
+        return Pass(f"the maintenance window is open for another {format_duration(left_s)}")

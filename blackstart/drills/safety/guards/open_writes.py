@@ -1,0 +1,116 @@
+"""The guard that keeps an outage of a NAS from corrupting data."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import replace
+from pathlib import Path
+
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.nas_clients import affected_mounts
+from blackstart.drills.preconditions.open_writes import MAX_HARD_WAIT_S, Outage, WritesAtRisk
+from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
+from blackstart.drills.safety.terms import Terms
+from blackstart.model.fault_parameters import PROTOCOLS
+from blackstart.model.fault_table import ShareScope, kind_of
+from blackstart.model.inventory import Inventory
+from blackstart.model.open_writes import ServerQuery, ShareProtocol
+from blackstart.model.stalls import client_stall_s
+from blackstart.runtime.invocation import blackstart_command
+
+MAX_LISTED = 8
+COMBINED = "combined"
+"""The key in ``FaultPlan.parameters`` that marks an outage which lasts while other faults run."""
+_PROTOCOLS: tuple[ShareProtocol, ...] = ("nfs", "smb")
+
+
+class NoOpenWrites:
+    """Requires that no disk, database or unreadable client is writing to an interrupted share."""
+
+    name = "open-writes"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse if the outage could corrupt an open file, or if that cannot be determined."""
+        scope = kind_of(request.plan.fault).interrupts_shares
+        if scope is None:
+            return Pass("the fault is not an outage of a NAS")
+        inventory, outage = request.site.inventory, _outage_of(request, scope)
+        required = dict.fromkeys([outage.target, *(mount.host for mount in outage.mounts)])
+        hosts, query = list(required), None
+        if scope != "client":
+            hosts += [host for host in _hosts_with_login(inventory) if host not in required]
+            query = ServerQuery(outage.target, outage.protocols, needs_paths=scope == "exports")
+        facts = request.site.circumstances.open_writes(hosts, query)
+        # Any other host that cannot be read is judged by the server, like an undeclared client.
+        readable = {host: fact.value for host, fact in facts.items() if fact.value is not None}
+        rules = WritesAtRisk(inventory, outage, readable)
+        risks = [*rules.on_clients(), *rules.on_server()]
+        unknown = [
+            unreadable_refusal(f"which files are open for writing on {host}", facts[host])
+            for host in required
+            if host not in readable
+        ]
+        if risks or unknown:
+            return self._refusal(request, rules, risks, unknown)
+        clients = f", and {outage.target} reports no other client that writes" if query else ""
+        return Pass(f"no disk image or database is at risk on {', '.join(readable)}{clients}")
+
+    def _refusal(
+        self, request: Request, rules: WritesAtRisk, risks: list[str], unknown: list[str]
+    ) -> str:
+        listed = risks[:MAX_LISTED]
+        if len(risks) > MAX_LISTED:
+            listed.append(f"and {len(risks) - MAX_LISTED} more")
+        remedy = "Stop these writers first" if risks else "Fix that first"
+        if not unknown and (seconds := _longest_safe_duration_s(request.plan, rules)):
+            remedy += f", shorten the outage with --set duration={seconds}s"
+            if request.terms.duration is None:
+                remedy += " (and any drill.hold to match)"
+        text = (
+            f"the outage could destroy data: {'; '.join([*listed, *unknown])}. {remedy}, or accept "
+            f"the risk with --waive {self.name}=REASON"
+        )
+        return text + twin_advice(request.site.inventory, request.terms, request.plan)
+
+
+def twin_advice(inventory: Inventory, terms: Terms, plan: FaultPlan) -> str:
+    """Return a sentence to append, with the command that runs an outage of shares on twins."""
+    # A twin is read over ssh, so a NAS without a login cannot have one.
+    if any(inventory.ssh_of(mount.server) is None for mount in affected_mounts(inventory, plan)):
+        return ""
+    # A shipped scenario has no file in the user's directory, so it is selected by name.
+    is_local = Path(terms.test.partition("::")[0]).is_file()
+    selection = [terms.test] if is_local else ["-k", terms.scenario]
+    arguments = shlex.join(["drill", "--twin", *selection, *plan.strength.options()])
+    return f". To drill copies of the machines instead, run: {blackstart_command(arguments)}"
+
+
+def _is_open_ended(plan: FaultPlan) -> bool:
+    return plan.strength.open_ended or COMBINED in plan.parameters
+
+
+def _longest_safe_duration_s(plan: FaultPlan, rules: WritesAtRisk) -> int | None:
+    """Return the longest duration with which the same outage would pass, if there is one."""
+    if _is_open_ended(plan) or any(rules.on_server()):
+        return None
+    for seconds in range(int(MAX_HARD_WAIT_S), 0, -5):
+        outage = replace(rules.outage, is_long=False, stall_s=client_stall_s(plan.fault, seconds))
+        if not any(replace(rules, outage=outage).on_clients()):
+            return seconds
+    return None
+
+
+def _outage_of(request: Request, scope: ShareScope) -> Outage:
+    plan, strength = request.plan, request.plan.strength
+    mounts = affected_mounts(request.site.inventory, plan)
+    protocols = {mount.protocol for mount in mounts}
+    if isinstance(chosen := strength.values.get(PROTOCOLS.name), tuple):
+        protocols |= {protocol for protocol in _PROTOCOLS if protocol in chosen}
+    stall_s = client_stall_s(plan.fault, strength.duration_s)
+    is_long = _is_open_ended(plan) or strength.duration_s > MAX_HARD_WAIT_S
+    return Outage(scope, plan.target, mounts, frozenset(protocols), is_long, stall_s)
+
+
+def _hosts_with_login(inventory: Inventory) -> list[str]:
+    running = [name for name, guest in inventory.guests.items() if guest.running]
+    return [host for host in (*inventory.nodes, *running) if inventory.ssh_of(host) is not None]

@@ -1,0 +1,94 @@
+"""The guard that lets a drill run without a person only after it has passed with one."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.drills.safety.guards.switches import require_proven_switches
+from blackstart.drills.safety.journal import journals, read
+from blackstart.errors import JournalError
+from blackstart.model.strength import STEP, Strength
+from blackstart.model.verdict import Verdict
+from blackstart.runtime.invocation import blackstart_command
+
+NEEDED = 3
+"""How often a scenario must pass on a target, with a person watching, before it runs unattended."""
+WATCHED = "without --unattended, a pass counts as attended"
+UNWATCHED = "in CI without a terminal, a pass does not count as attended"
+
+
+class Practised:
+    """Requires that a drill has passed three times while watched before it runs unattended.
+
+    It also requires that a power switch has been used once while someone attended.
+    """
+
+    name = "practised"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse a drill whose scenario or power switch has too few passes on record."""
+        terms = request.terms
+        if refusal := require_proven_switches(request):
+            return refusal
+        if not terms.unattended:
+            return Pass(WATCHED if terms.watched else UNWATCHED)
+        site, strength = request.site.inventory.site, request.plan.strength
+        passed = count_watched_passes(terms.drills, site, terms.scenario, strength)
+        if passed >= NEEDED:
+            return Pass(f"this drill has passed {NEEDED} times while a person watched")
+        values = f" with at least {strength.describe()}" if strength.values else ""
+        if terms.schedule:
+            return (
+                f"{terms.scenario} has {passed} of {NEEDED} attended passes{values}; "
+                f"run it while you watch: {blackstart_command(f'schedule run {terms.schedule}')}"
+            )
+        return (
+            f"{terms.scenario} has passed {passed} of the required {NEEDED} times{values} while "
+            "a person watched; run it in a terminal without --unattended, and watch it"
+        )
+
+
+def count_watched_passes(
+    drills: Path, site: str, scenario: str, strength: Strength | None = None
+) -> int:
+    """Count the passes of a scenario while a person watched, up to ``NEEDED``.
+
+    A pass below ``strength`` or with a damaged journal does not count. Raises
+    ``JournalError`` if the directory cannot be read.
+    """
+    passed = 0
+    for journal, begin in journals_of_scenario(drills, site, scenario):
+        if passed == NEEDED:
+            break
+        if begin.get("unattended") or begin.get("unwatched"):
+            continue
+        try:
+            reading = read(journal)
+        except JournalError:
+            continue
+        values, end = (
+            steps[-1].data if (steps := reading.of(step)) else {} for step in (STEP, "drill.end")
+        )
+        if end.get("verdict") == Verdict.PASS:
+            passed += Strength.model_validate(values).covers(strength or Strength())
+    return passed
+
+
+def journals_of_scenario(
+    drills: Path, site: str, scenario: str
+) -> Iterator[tuple[Path, dict[str, Any]]]:
+    """Yield a scenario's journals, newest first, each with the data of its first entry.
+
+    Only that entry is read, so the caller must still verify a journal before trusting it.
+    """
+    for journal in filter(Path.is_file, reversed(tuple(journals(drills)))):
+        with suppress(OSError, ValueError, LookupError, TypeError):
+            with journal.open("rb") as file:
+                begin = json.loads(file.readline())["data"]
+            if (begin["site"], begin["scenario"]) == (site, scenario):
+                yield journal, begin

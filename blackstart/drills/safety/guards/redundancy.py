@@ -1,0 +1,101 @@
+"""The guard against taking a member from a cluster that has none to spare."""
+
+from __future__ import annotations
+
+from blackstart.drills.faults.base import SERVICE
+from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
+from blackstart.model.cluster import View
+from blackstart.model.fault_table import kind_of
+from blackstart.model.service_target import ServiceTarget
+from blackstart.model.site_kind import SiteKind
+from blackstart.observe.clusters.kind import REDUNDANCY_GUARD
+from blackstart.observe.clusters.kinds import all_kinds
+from blackstart.observe.clusters.rules import (
+    MemberLossOutcome,
+    Ruling,
+    lost_redundancy,
+    rulings_for,
+)
+from blackstart.observe.clusters.software import describe_unjudged
+
+
+class ClustersSurvive:
+    """Requires that no cluster is so degraded that the fault would stop it."""
+
+    name = REDUNDANCY_GUARD
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse if a healthy cluster would survive the fault, and this one would not."""
+        rulings = rulings_for_fault(request, self.name)
+        gaps = describe_unjudged(request.views, {request.plan.target, *request.expected_down})
+        texts = "; ".join(
+            [*(ruling.text for ruling in rulings), *_left_to_other_guards(request), *gaps]
+        )
+        refusal = refuse_if_degraded(rulings) or _refuse_unsaved_data(request)
+        return refusal or Pass(texts or "no cluster loses a member")
+
+
+def _left_to_other_guards(request: Request) -> list[str]:
+    """Name the clusters that lose a member, but have a guard of their own."""
+    if kind_of(request.plan.fault).takes_all_down:
+        return ["the whole site goes down"]
+    guards = {kind.guard for kind in all_kinds().values()} - {REDUNDANCY_GUARD}
+    return [
+        f"{ruling.cluster.title} loses a member, which the {guard} guard judges"
+        for guard in sorted(guards)
+        for ruling in rulings_for_fault(request, guard)
+    ]
+
+
+def _refuse_unsaved_data(request: Request) -> str | None:
+    """Refuse to erase the data of a server without peers, unless the consent names the target."""
+    plan = request.plan
+    if SERVICE not in plan.parameters or request.site.kind is not SiteKind.REAL:
+        return None
+    consent = request.site.inventory.may_break(plan.target).get(plan.fault)
+    target = ServiceTarget(plan.target, **plan.parameters[SERVICE])
+    if consent and {target.name, target.short_name}.intersection(consent.units):
+        return None
+    for report in request.views.get(plan.target, View()).clusters:
+        for member in () if report.needs_quorum else report.members:
+            if member.hazard and member.stops_with(plan.stopped_services):
+                return (
+                    f"{member.units[0]} on {plan.target} saves nothing, so this drill would erase "
+                    f"its entries that do not expire; add {target.short_name} to `exclude_units:`, "
+                    "or name it in `units:` if they may be lost"
+                )
+    return None
+
+
+def rulings_for_fault(request: Request, guard: str) -> list[Ruling]:
+    """Return what a fault would do to the clusters for which one guard is responsible."""
+    plan, kinds = request.plan, all_kinds()
+    if kind_of(plan.fault).takes_all_down:
+        return []
+    clusters = [cluster for cluster in request.clusters if kinds[cluster.kind].guard == guard]
+    if not plan.stopped_services:
+        return rulings_for(clusters, request.expected_down)
+    on_target = rulings_for(clusters, {plan.target}, plan.stopped_services)
+    return [*on_target, *rulings_for(clusters, request.lease_clients)]
+
+
+def refuse_unless_intact(request: Request, guard: str) -> str | None:
+    """Return a refusal if one of a guard's clusters is damaged, even if the fault spares it."""
+    if reader := request.site.cluster_views:
+        request.views.update(reader.read(request.site.inventory.nodes.keys() - request.views))
+    kinds = all_kinds()
+    shared = (cluster for cluster in request.clusters if not cluster.is_within_host)
+    damaged = (lost_redundancy(cluster) for cluster in shared if kinds[cluster.kind].guard == guard)
+    return refuse_if_degraded(rulings_for_fault(request, guard)) or refuse_if_degraded(
+        [ruling for ruling in damaged if ruling]
+    )
+
+
+def refuse_if_degraded(rulings: list[Ruling]) -> str | None:
+    """Return a refusal for the clusters that are degraded, or whose status is unknown."""
+    refused = (
+        it
+        for it in rulings
+        if it.outcome in (MemberLossOutcome.DEGRADED, MemberLossOutcome.UNKNOWN)
+    )
+    return "; ".join(part for it in refused for part in (it.text, it.fix) if part) or None

@@ -1,0 +1,89 @@
+"""The conditions that the guards ``witness`` and ``practised`` apply to power switches."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+from blackstart.drills.faults.outlets import SWITCHES
+from blackstart.drills.safety.guards.base import AsksOwner, GuardResult, Pass, Request
+from blackstart.drills.safety.journal import Reading, journals, read
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.errors import JournalError
+from blackstart.model.reasons import Reason
+from blackstart.model.verdict import Verdict
+from blackstart.runtime.invocation import blackstart_command
+
+
+def require_timer_or_person(request: Request) -> GuardResult:
+    """Refuse a cut through a switch or BMC without a timer, unless a person attends."""
+    plan = request.plan
+    if unwitnessed := plan.parameters.get("unwitnessed"):
+        return "; ".join(unwitnessed.values())
+    back_on_by = plan.parameters["back_on_by"]
+    untimed = ", ".join(node for node in plan.nodes_down if back_on_by[node] != "timer")
+    if not untimed:
+        return Pass("a timer in each power switch restores the power, even if blackstart dies")
+    if request.terms.attended:
+        return Pass(f"someone is attending and can restore the power of {untimed}")
+    return AsksOwner(
+        f"no timer restores the power of {untimed}, so it would stay off if blackstart or the "
+        "network failed; stay beside the machines and add --attended"
+    )
+
+
+def require_proven_switches(request: Request) -> str | None:
+    """Refuse, unless a person attends, a switch that is not yet known to cut exactly its node."""
+    if request.terms.attended:
+        return None
+    site = request.site.inventory.site
+    unproven = [
+        node
+        for node, identity in request.plan.parameters.get(SWITCHES, {}).items()
+        if not is_switch_proven(request.terms.drills, site, node, identity)
+    ]
+    if not unproven:
+        return None
+    first = shlex.join(
+        ["drill", "-k", f"test_power_cut[{unproven[0]}]", "--arm", site, "--attended"]
+    )
+    return AsksOwner(
+        f"no drill has shown that the present power switch of {', '.join(unproven)} cuts that "
+        "node and nothing else. Stay beside the machines for one power cut of each: "
+        f"{blackstart_command(first)}"
+    )
+
+
+def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
+    """Return whether this switch is known to cut the power of exactly this node.
+
+    It is if a power cut of the node through it has passed; this guard ensures that the first one is
+    attended. A cold start is no proof, because all nodes go down in it. The proof is withdrawn by a
+    later cut or cold start that casts doubt on it, or that used another switch. Damaged journals
+    are skipped.
+    """
+    for journal in reversed(tuple(journals(drills))):
+        try:
+            reading = read(journal)
+        except JournalError:
+            continue
+        if not any(it.data.get("site") == site for it in reading.of("drill.begin")):
+            continue
+        for planned in reading.of(PLANNED):
+            plan = planned.data["plan"]
+            used = plan.get("parameters", {}).get(SWITCHES, {}).get(node)
+            if used is None:
+                continue
+            if used != identity or _casts_doubt(reading):
+                return False
+            passed = any(it.data.get("verdict") == Verdict.PASS for it in reading.of("drill.end"))
+            if passed and plan["fault"] == "power-cut" and len(reading.of(PLANNED)) == 1:
+                return True
+    return False
+
+
+def _casts_doubt(reading: Reading) -> bool:
+    """Return whether a drill's cut had no effect, hit something else or left a node down."""
+    harms = (Reason.OUTSIDE_RADIUS, Reason.STOP_CONDITION, Reason.NOT_REVERTED)
+    judged = (entry.data.get("name") for entry in reading.of("judgement"))
+    return bool(reading.of("fault.inactive")) or any(name in harms for name in judged)

@@ -1,0 +1,80 @@
+"""The kill switch: make a running drill revert and stop, and prevent new ones from starting.
+
+A halt is one file per site, next to the site's lock. So it works from any shell on this machine,
+for any user, and whatever state the drill's process is in.
+"""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+from pathlib import Path
+
+from blackstart.drills.safety.place import (
+    earlier_directories,
+    read_shared,
+    unwritable_state_message,
+    user_at_host,
+    write_shared,
+)
+from blackstart.errors import UsageError
+
+
+def _halt_file(leases: Path, site: str) -> Path:
+    return leases / f"{site}.halted"
+
+
+def halt(leases: Path, site: str, why: str) -> None:
+    """Stop a site's drills until ``resume``, by writing its halt file atomically.
+
+    Another user's existing halt is kept. Raises ``UsageError`` if the file cannot be written, in
+    which case a running drill continues.
+    """
+    path = _halt_file(leases, site)
+    now = datetime.now(UTC).isoformat(timespec="seconds")
+    try:
+        write_shared(path, json.dumps({"who": user_at_host(), "since": now, "why": why}))
+    except OSError as error:
+        if isinstance(error, PermissionError) and path.is_file():
+            return
+        raise UsageError(unwritable_state_message(path, error)) from error
+
+
+def resume(leases: Path, site: str) -> bool:
+    """Allow drills again, and return whether they were halted. Raises ``UsageError`` on failure."""
+    found = False
+    for directory in (leases, *earlier_directories(leases)):
+        path = _halt_file(directory, site)
+        try:
+            path.unlink()
+            found = True
+        except FileNotFoundError:
+            continue
+        except PermissionError as error:
+            said = _describe_halt_file(path) or "drills are halted"
+            raise UsageError(f"{site}: {said}; only that user or root can resume drills") from error
+        except OSError as error:
+            raise UsageError(unwritable_state_message(path, error)) from error
+    return found
+
+
+def halt_reason(leases: Path, site: str) -> str | None:
+    """Describe who halted this site's drills, when and why, or return ``None`` if nobody did.
+
+    An unreadable halt file counts as a halt.
+    """
+    said = (
+        _describe_halt_file(_halt_file(directory, site))
+        for directory in (leases, *earlier_directories(leases))
+    )
+    return next((text for text in said if text is not None), None)
+
+
+def _describe_halt_file(path: Path) -> str | None:
+    try:
+        holder = json.loads(read_shared(path))
+        return f"drills were halted by {holder['who']} at {holder['since']}: {holder['why']}"
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError, KeyError, TypeError):
+        return "drills are halted (the halt file could not be read)"

@@ -1,0 +1,233 @@
+"""A drill's journal: its authoritative, append-only, fsynced and hash-chained record.
+
+Each line is a JSON object with ``seq``, ``wall`` (seconds since the epoch), ``at`` (seconds on the
+drill's monotonic clock), ``step``, ``data``, ``prev`` (SHA-256 of the previous line) and ``hash``.
+An incomplete last line, as after a power loss, is reported, and the lines before it stay valid.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from blackstart.drivers.base import Clock
+from blackstart.errors import JournalError
+from blackstart.model.site_kind import SiteKind
+from blackstart.runtime.permissions import private_directory, private_file, sync_directory
+from blackstart.runtime.redaction import without_secrets
+
+GENESIS = "0" * 64
+FILE_NAME = "journal.jsonl"
+SIMULATED = "simulated"
+"""The key in a journal's first entry that is true if the drill was simulated.
+
+Twin drills set it too, so that versions without twin drills do not count them as real.
+"""
+TWIN_OF = "twin_of"
+"""The key in the first entry of a twin drill's journal that names the real site."""
+BY_HAND = (
+    "revert its faults by hand with the rescue commands in the journal, then move the journal "
+    "out of this directory"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One line of a journal."""
+
+    seq: int
+    wall: float
+    at: float
+    step: str
+    data: dict[str, Any]
+    hash: str
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """The parsed entries of a journal; ``torn`` means that its last line is incomplete."""
+
+    entries: tuple[Entry, ...]
+    torn: bool
+
+    def of(self, step: str) -> tuple[Entry, ...]:
+        """Return all entries with this step name, in order."""
+        return tuple(entry for entry in self.entries if entry.step == step)
+
+
+def _entry_hash(prev: str, body: str) -> str:
+    return hashlib.sha256(f"{prev}{body}".encode()).hexdigest()
+
+
+class Journal:
+    """Writes one drill's journal. Each ``write`` returns once the entry is on disk."""
+
+    def __init__(self, directory: Path, clock: Clock) -> None:
+        """Open or create the journal. Raises ``JournalError`` if it is unwritable or damaged."""
+        self.path = directory / FILE_NAME
+        self._clock = clock
+        self._prev = GENESIS
+        self._seq = 0
+        try:
+            private_directory(directory)
+            if self.path.exists():
+                self._resume_existing_journal()
+            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+            self._fd = os.open(self.path, flags, 0o600)
+            private_file(self._fd, directory)
+            self._length = os.fstat(self._fd).st_size
+            sync_directory(directory)
+        except OSError as error:
+            raise JournalError(f"cannot write {self.path}: {error.strerror}") from error
+
+    def _resume_existing_journal(self) -> None:
+        reading = read(self.path)
+        if reading.torn:
+            whole = self.path.read_bytes()
+            os.truncate(self.path, whole.rindex(b"\n") + 1 if b"\n" in whole else 0)
+        if reading.entries:
+            self._prev = reading.entries[-1].hash
+            self._seq = reading.entries[-1].seq + 1
+
+    def write(self, step: str, **data: Any) -> Entry:
+        """Append one entry and fsync it. Raises ``JournalError`` if the write fails.
+
+        A partly written line is removed before the next one is written, so that the hash chain
+        stays valid.
+        """
+        body = {
+            "seq": self._seq,
+            "wall": round(self._clock.wall(), 3),
+            "at": round(self._clock.monotonic(), 3),
+            "step": step,
+            # A plan must be read back unchanged: its undo is executed.
+            "data": {key: it if key == "plan" else without_secrets(it) for key, it in data.items()},
+        }
+        text = json.dumps(body, sort_keys=True, default=str)
+        digest = _entry_hash(self._prev, text)
+        line = json.dumps({**body, "prev": self._prev, "hash": digest}, sort_keys=True, default=str)
+        try:
+            length = self._append(f"{line}\n".encode())
+        except OSError as error:
+            raise JournalError(f"cannot write {self.path}: {error.strerror}") from error
+        self._length, self._prev, self._seq = length, digest, self._seq + 1
+        return Entry(body["seq"], body["wall"], body["at"], step, data, digest)  # type: ignore[arg-type]
+
+    def _append(self, line: bytes) -> int:
+        """Write a line completely, retrying short writes, and return the new length of the file."""
+        if os.fstat(self._fd).st_size != self._length:
+            os.ftruncate(self._fd, self._length)
+        left = line
+        while left:
+            left = left[os.write(self._fd, left) :]
+        os.fsync(self._fd)
+        return self._length + len(line)
+
+    def close(self) -> None:
+        """Close the file; writing afterwards is an error."""
+        os.close(self._fd)
+
+
+def read(path: Path) -> Reading:
+    """Read a journal and verify its hash chain.
+
+    Raises ``JournalError`` if a complete line is damaged or the chain is broken.
+    """
+    entries: list[Entry] = []
+    prev = GENESIS
+    try:
+        if path.exists() and not path.is_file():  # reading a pipe would block
+            raise JournalError(f"{path} is not a regular file; check what it is, then move it away")
+        lines = path.read_bytes().split(b"\n")
+    except OSError as error:
+        raise JournalError(f"cannot read {path}: {error.strerror}; {BY_HAND}") from error
+    tail = lines.pop()
+    for number, line in enumerate(lines, start=1):
+        entry = _parse_entry(line, prev)
+        if entry is None:
+            raise JournalError(
+                f"{path}:{number}: this line is damaged or was altered (the hash chain breaks "
+                f"here); {BY_HAND}"
+            )
+        entries.append(entry)
+        prev = entry.hash
+    return Reading(tuple(entries), torn=bool(tail))
+
+
+def _without_hashes(line: bytes, prev: str, digest: str) -> str:
+    """Return the text that was hashed: the line without its ``hash`` and ``prev`` fields."""
+    before, _, after = line.decode().rpartition(f'"hash": "{digest}", "prev": "{prev}", ')
+    return before + after
+
+
+def _parse_entry(line: bytes, prev: str) -> Entry | None:
+    try:
+        record = json.loads(line)
+        digest = record.pop("hash")
+        if record.pop("prev") != prev:
+            return None
+        if _entry_hash(prev, _without_hashes(line, prev, digest)) != digest and (
+            # the line may have been reformatted by another program
+            _entry_hash(prev, json.dumps(record, sort_keys=True)) != digest
+        ):
+            return None
+        return Entry(hash=digest, **record)
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        return None
+
+
+def site_fields(site: str, kind: SiteKind) -> dict[str, Any]:
+    """Return the fields of a journal's first entry that say where the drill runs."""
+    fields: dict[str, Any] = {"site": kind.qualify(site)}
+    if kind is not SiteKind.REAL:
+        fields[SIMULATED] = True
+    if kind is SiteKind.TWIN:
+        fields[TWIN_OF] = site
+    return fields
+
+
+def site_kind_in(begin: Mapping[str, Any]) -> SiteKind:
+    """Return where a drill ran, given the data of its journal's first entry."""
+    if TWIN_OF in begin:
+        return SiteKind.TWIN
+    return SiteKind.SIMULATED if begin.get(SIMULATED) is True else SiteKind.REAL
+
+
+def read_site_kind(path: Path) -> SiteKind:
+    """Return where a drill ran, according to its journal's first entry.
+
+    A damaged journal counts as real, because it may hide an open fault.
+    """
+    if not path.is_file():  # reading a pipe would block
+        return SiteKind.REAL
+    try:
+        with path.open("rb") as file:
+            line = file.readline().removesuffix(b"\n")
+    except OSError:
+        return SiteKind.REAL
+    if SIMULATED.encode() not in line and TWIN_OF.encode() not in line:  # saves parsing it
+        return SiteKind.REAL
+    first = _parse_entry(line, GENESIS)
+    return SiteKind.REAL if first is None else site_kind_in(first.data)
+
+
+def journals(root: Path, kind: SiteKind = SiteKind.REAL) -> Iterator[Path]:
+    """Return the journal paths of the real drills in a directory, oldest first.
+
+    With ``kind``, return those of twin or simulated drills instead; kinds are never mixed. A path
+    may not be a regular file. A missing directory has no journals, and an unreadable one raises
+    ``JournalError``.
+    """
+    try:
+        drills = sorted(root.iterdir(), key=lambda drill: drill.name)
+    except FileNotFoundError:
+        return iter(())
+    except OSError as error:
+        raise JournalError(f"cannot list the journals in {root}: {error.strerror}") from error
+    found = filter(os.path.lexists, (drill / FILE_NAME for drill in drills))
+    return (journal for journal in found if read_site_kind(journal) is kind)

@@ -1,0 +1,137 @@
+"""The options of one drill run, and the interface of drill observers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from itertools import chain, count
+from pathlib import Path
+from typing import Any, Final, Literal, Protocol
+
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.model.fault_parameters import Value
+from blackstart.model.finding import Finding
+from blackstart.predict.forecast.model import PastDrill
+
+AUTO: Final = "auto"
+"""The duration of a scenario whose fault lasts as long as the real event, within its consent."""
+
+
+class NoteKind(StrEnum):
+    """The topic of a progress message, so that observers can filter without parsing its text."""
+
+    DETAIL = "detail"
+    """Anything without a kind of its own, such as proofs and judgements."""
+    GUARD_PASSED = "guard-passed"
+    """A guard allows the drill. ``Note.data`` has ``guard``."""
+    GUARD_REFUSED = "guard-refused"
+    """A guard refuses the drill and was not waived. ``Note.data`` has ``guard``."""
+    FORECAST = "forecast"
+    """The forecast's headline. ``Note.data["timed"]`` is whether it predicts any recovery time."""
+    FORECAST_DETAIL = "forecast-detail"
+    """A further line of the forecast."""
+    BLAST_RADIUS = "blast-radius"
+    """What one fault affects. ``Note.data`` has ``fault``, ``target`` and ``radius``."""
+    PROGRESS = "progress"
+    """How many probed subjects respond. It may be sent every second."""
+    WAITING = "waiting"
+    """Why a wait takes long. It is already rate-limited."""
+    NOTICE = "notice"
+    """Something that the user must know or do now."""
+    REVERT_PENDING = "revert-pending"
+    """A revert is not confirmed yet and will be retried."""
+    STRENGTH = "strength"
+    """The values of the fault's parameters."""
+    UNTESTED = "untested"
+    """An aspect of the real event for which the fault is too weak."""
+    SCENARIO = "scenario"
+    """A message from ``drill.note``."""
+
+
+class Note(str):
+    """The text of a progress message, together with its kind and the values in it."""
+
+    __slots__ = ("data", "kind")
+    kind: NoteKind
+    data: Mapping[str, Any]
+
+    def __new__(cls, text: str, kind: NoteKind = NoteKind.DETAIL, **data: Any) -> Note:
+        note = super().__new__(cls, text)
+        note.kind, note.data = kind, data
+        return note
+
+    @classmethod
+    def of(cls, text: str) -> Note:
+        """Return ``text`` as a note; a plain string has the kind ``DETAIL``."""
+        return text if isinstance(text, Note) else cls(text)
+
+
+class DrillObserver(Protocol):
+    """Receives a drill's progress events, for example to print them or to add them to a report."""
+
+    def phase_begin(self, phase: str, detail: str) -> None:
+        """Handle the start of a drill phase."""
+
+    def phase_end(self, phase: str, detail: str) -> None:
+        """Handle the end of the latest phase; ``detail`` is ``done`` or ``interrupted``."""
+
+    def note(self, text: str) -> None:
+        """Show a progress message. ``Note.of(text).kind`` gives its topic."""
+
+    def drill_end(self, directory: Path) -> None:
+        """Handle the end of a drill, whose journal is closed; its files are in ``directory``."""
+
+
+@dataclass(frozen=True, slots=True)
+class Terms:
+    """The options and paths of one drill run.
+
+    - ``budget_s``: the seconds after the injection within which every target must recover.
+    - ``directory``: where this drill's files go; ``drills`` is its parent.
+    - ``test``: pytest's node id.
+    - ``environment``: a description of the machines, for reports.
+    - ``waive``: the user's reason for overriding each waived guard.
+    - ``attended``: a person is next to the machines.
+    - ``unattended``: nobody is watching, so the drill needs earlier attended passes.
+    - ``watched``: a pass counts as an attended one, unless the drill is ``unattended``.
+    - ``schedule``: the name of the schedule that started the drill, if any.
+    - ``named``: the scenario was selected by its name, not as one of many.
+    - ``known_failures``: returns the open critical findings, which may explain a loss.
+    - ``blockers``: returns the open blockers of what a plan affects; ``refuse_blockers`` makes them
+      refuse the drill, and ``confirm`` asks the user a question about them.
+    - ``settings``: the fault parameters from ``--set``.
+    - ``duration``: the seconds from the scenario's marker, or ``auto``.
+    - ``want_consent``: receives a host, a fault, and values that its consent does not allow yet.
+    - ``past_drills``: returns the latest real drills of a site, oldest first.
+    """
+
+    scenario: str
+    budget_s: float
+    armed: str | None
+    directory: Path
+    drills: Path
+    leases: Path
+    plan_only: bool = False
+    waive: Mapping[str, str] = field(default_factory=dict)
+    attended: bool = False
+    unattended: bool = False
+    test: str = ""
+    environment: Mapping[str, str] = field(default_factory=dict)
+    named: bool = True
+    blockers: Callable[[FaultPlan], Sequence[str]] = lambda _: ()
+    refuse_blockers: bool = False
+    known_failures: Callable[[], Sequence[Finding]] = tuple
+    confirm: Callable[[str], bool] | None = None
+    settings: Mapping[str, Value] = field(default_factory=dict)
+    duration: float | Literal["auto"] | None = None
+    want_consent: Callable[[str, str, Mapping[str, Value]], None] = lambda *_: None
+    watched: bool = True
+    schedule: str = ""
+    past_drills: Callable[[str], Sequence[PastDrill]] = lambda _: ()
+
+
+def unused_path(directory: Path) -> Path:
+    """Return the path, with a numeric suffix if needed, so that it does not exist yet."""
+    names = (directory.with_name(f"{directory.name}-{turn}") for turn in count(2))
+    return next(path for path in chain([directory], names) if not path.exists())

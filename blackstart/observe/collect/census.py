@@ -1,0 +1,216 @@
+"""Find what a site's hosts run that the inventory omits (the "census"). Read-only."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from blackstart.drivers.bounded import gather
+from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.hypervisors import OVER_SSH
+from blackstart.drivers.proxmox.census import find_undeclared
+from blackstart.drivers.proxmox.driver import create_client
+from blackstart.errors import DriverError
+from blackstart.model.address_map import guest_nics
+from blackstart.model.cause import Cause
+from blackstart.model.census import Census, FoundGuest, HostCensus, with_hypervisors
+from blackstart.model.guest_address import Known, Shown, address_of
+from blackstart.model.guest_ids import hypervisor_of, proxmox_cluster_members
+from blackstart.model.guest_tools import Hypervisor, hypervisor
+from blackstart.model.host_survey import Domains
+from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import CONNECTIONS
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.placement import with_placement
+from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
+from blackstart.observe.collect.host.census import HostContents, read_contents
+from blackstart.pace import paced
+from blackstart.runtime.invocation import blackstart_command
+
+HOST_S = paced(40.0)
+GUESTS_S = paced(90.0)
+
+
+def take_census(wires: Wires, *, containers: bool) -> Census:
+    """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
+    inventory = wires.inventory
+    hosts = gather(
+        {
+            host: partial(_take_host_census, wires, host, containers)
+            for host in hosts_with_login(inventory)
+        },
+        workers=AT_ONCE,
+        timeout_s=(HOST_S + GUESTS_S) * host_batch_count(inventory),
+    )
+    census = Census(
+        hosts={
+            host: HostCensus(
+                gaps=(
+                    _listing_failure_cause("guests and mounts", host, unknown_fact("ssh", found)),
+                )
+            )
+            if isinstance(found, DriverError)
+            else found
+            for host, found in hosts.items()
+        }
+    )
+    wires = replace(wires, inventory=with_hypervisors(inventory, census))
+    census = _with_proxmox_guests(wires, census)
+    guests = with_placement(inventory, census.moved).guests
+    nodes_of = {name: guest.node for name, guest in guests.items() if name in hosts}
+    return census.model_copy(update={"nodes_of": nodes_of})
+
+
+def _take_host_census(wires: Wires, host: str, containers: bool) -> HostCensus:
+    inventory = wires.inventory
+    seen = read_contents(wires.runner, inventory, host, containers=containers, timeout_s=HOST_S)
+    is_node = host in inventory.nodes
+    found = _detect_hypervisor(wires, host, seen) if is_node else HostCensus()
+    parts: dict[str, Observed[Any] | None] = {
+        "hypervisors": seen.kinds if is_node else None,
+        "mounts": seen.mounts,
+        "containers": seen.containers,
+    }
+    gaps = (
+        _listing_failure_cause(what, host, it)
+        for what, it in parts.items()
+        if it is not None and not it.known
+    )
+    return found.model_copy(
+        update={
+            "mounts": seen.mounts.value or (),
+            "has_containers": seen.containers is not None and bool(seen.containers.value),
+            "network": seen.network,
+            "gaps": (*gaps, *found.gaps),
+        }
+    )
+
+
+def _detect_hypervisor(wires: Wires, node: str, seen: HostContents) -> HostCensus:
+    """Detect a node's hypervisor, and list the guests on it that the inventory omits.
+
+    Proxmox VE guests are not listed here. A node can declare only one ``api:``, so guests of a
+    second hypervisor are reported as not covered (``gaps``).
+    """
+    inventory, kinds = wires.inventory, seen.kinds.value or ()
+    declared = inventory.nodes[node]
+    found = HostCensus(api=declared.api, libvirt_uri=declared.libvirt_uri)
+    if found.api is None and "proxmox" in kinds:
+        found = HostCensus(api="proxmox")
+    gaps: list[Cause] = []
+    for row, candidate in dict(_candidate_hypervisors(found, kinds)).items():
+        is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
+        listed = _undeclared_domains(wires, node, candidate, is_own=is_own)
+        guests = tuple(
+            _to_found_guest(it.id, it.name, it)
+            for it in listed.value or ()
+            if _is_expected_to_run(it)
+        )
+        if not listed.known:
+            gaps.append(_listing_failure_cause(f"{row.title} guests", node, listed))
+        elif is_own or (guests and found.api is None and not inventory.guests_of(node)):
+            found = candidate.model_copy(update={"guests": guests})
+        elif guests:
+            gaps.append(_second_hypervisor_cause(node, row, guests))
+    return found.model_copy(update={"gaps": tuple(gaps)})
+
+
+def _candidate_hypervisors(
+    own: HostCensus, kinds: tuple[str, ...]
+) -> Iterator[tuple[Hypervisor, HostCensus]]:
+    """Yield the hypervisors to query over ssh, the declared one first."""
+    if own.api in OVER_SSH:
+        yield hypervisor(own.api, own.libvirt_uri), own
+    for uri in filter(kinds.__contains__, CONNECTIONS):
+        yield hypervisor("libvirt", uri), HostCensus(api="libvirt", libvirt_uri=uri)
+    for api in OVER_SSH:
+        if api in kinds and api != "libvirt":
+            yield hypervisor(api), HostCensus(api=api)
+
+
+def _undeclared_domains(wires: Wires, node: str, tried: HostCensus, *, is_own: bool) -> Domains:
+    inventory: Inventory = wires.inventory
+    if not is_own:
+        changes = {"api": tried.api, "libvirt_uri": tried.libvirt_uri}
+        nodes = {node: inventory.nodes[node].model_copy(update=changes)}
+        inventory = inventory.model_copy(update={"nodes": nodes, "guests": {}})
+    return OVER_SSH[hypervisor_of(inventory, node).api].read_undeclared_guests(
+        wires.runner, inventory, node
+    )
+
+
+def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
+    inventory = wires.inventory
+    members = proxmox_cluster_members(inventory)
+    if inventory.proxmox is None or not members:
+        return census
+    hosts = {**dict.fromkeys(members, HostCensus()), **census.hosts}
+    try:
+        cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)
+    except DriverError as error:
+        gap = _listing_failure_cause("guests", ", ".join(members), unknown_fact("api", error))
+        return Census(hosts=_with_gap(hosts, members, gap))
+    if cluster.members:
+        problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
+        fix = "declare every node below `nodes:`, with its `address:` and `api: proxmox`"
+        hosts = _with_gap(hosts, members, Cause("other nodes of the cluster", problem, fix))
+    if cluster.hidden:
+        problem = (
+            f"the API token has no access to {', '.join(cluster.hidden)}, so guests may be missing"
+        )
+        fix = f"{'; '.join(cluster.hidden.values())}; or remove `proxmox:` to use pvesh over ssh"
+        hosts = _with_gap(hosts, members, Cause("guests hidden from the token", problem, fix))
+    meant = [
+        it for it in cluster.guests if _is_expected_to_run(it) or str(it.vmid) in cluster.managed
+    ]
+    guests = {
+        node: tuple(_to_found_guest(it.vmid, it.name, it) for it in meant if it.node == node)
+        for node in members
+    }
+    moved = {
+        name: node for name, node in cluster.nodes.items() if node != inventory.guests[name].node
+    }
+    return Census(hosts=_with_field_values(hosts, "guests", guests), moved=moved)
+
+
+def _with_gap(
+    hosts: Mapping[str, HostCensus], nodes: tuple[str, ...], gap: Cause
+) -> dict[str, HostCensus]:
+    return _with_field_values(hosts, "gaps", {node: (*hosts[node].gaps, gap) for node in nodes})
+
+
+def _with_field_values(
+    hosts: Mapping[str, HostCensus], field: str, values: Mapping[str, object]
+) -> dict[str, HostCensus]:
+    return {**hosts, **{it: hosts[it].model_copy(update={field: values[it]}) for it in values}}
+
+
+def _is_expected_to_run(guest: Shown) -> bool:
+    """Return whether a guest should be running: true unless it is stopped and has no autostart."""
+    return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
+
+
+def _to_found_guest(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
+    known, nics = address_of(guest, {}), guest_nics(guest.kind, guest.facts)
+    address, mac = None, next(iter(nics.macs), None)
+    if isinstance(known, Known):
+        address, mac = known.address, known.mac
+    return FoundGuest(id=own_id, name=name, kind=guest.kind, address=address, mac=mac, nics=nics)
+
+
+def _listing_failure_cause(what: str, host: str, seen: Observed[Any]) -> Cause:
+    problem = f"the {what} of {host} could not be listed: {seen.error}"
+    return seen.because or Cause(f"{what} of {host}", problem, blackstart_command("doctor"))
+
+
+def _second_hypervisor_cause(node: str, row: Hypervisor, guests: tuple[FoundGuest, ...]) -> Cause:
+    names = ", ".join(guest.name for guest in guests)
+    return Cause(
+        f"{row.title} on {node}",
+        f"{node} also has {row.title} guests ({names}), but blackstart checks only one "
+        "hypervisor per node",
+        f"verify those guests with a second inventory that has `api: {row.api}` for {node}; then "
+        "list machine_shows_itself under not_applicable in both inventories",
+    )

@@ -1,0 +1,44 @@
+"""List systemd's automounts without triggering them, and trigger those that a snapshot needs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.sections import LOGIN_S, ShellFile, shell_section
+from blackstart.linux.systemd import parse_blocks
+from blackstart.model.facts import Mount, Observed
+from blackstart.model.host_storage import MountedFilesystem
+from blackstart.model.mount_answer import mount_probe_command
+from blackstart.observe.collect.host.mounts import READ_S
+from blackstart.observe.collect.host.state import collect_mounts
+from blackstart.observe.collect.host.subject import Lines
+from blackstart.pace import paced_seconds
+
+MOUNT_S = paced_seconds(2 * READ_S)
+AUTOMOUNTS = shell_section(
+    "automounts", 10, ShellFile(__file__)("units"), source="systemctl show '*.automount'"
+)
+
+
+def read_automounts(lines: Lines) -> tuple[MountedFilesystem, ...]:
+    """Parse the blocks of ``systemctl show``, each of which describes one mount unit."""
+    return tuple(
+        MountedFilesystem(
+            source=unit["What"], target=unit["Where"], fstype=unit.get("Type", ""), options=()
+        )
+        for unit in parse_blocks(lines)
+        if unit.get("What") and unit.get("Where")
+    )
+
+
+def collect_after_automount(
+    runner: CommandRunner, host: str, paths: Iterable[str]
+) -> Observed[tuple[Mount, ...]]:
+    """Access each path once, which mounts an idle automount, and read the host's mounts.
+
+    Raises ``DriverError``.
+    """
+    command = "".join(f"({mount_probe_command(path, MOUNT_S)}) & " for path in paths) + "wait"
+    runner.run(host, command, timeout_s=MOUNT_S + LOGIN_S)
+    return collect_mounts(runner, host, timeout_s=MOUNT_S + LOGIN_S)

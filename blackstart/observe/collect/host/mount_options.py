@@ -1,0 +1,28 @@
+"""Let the kernel validate the options in fstab, without mounting anything."""
+
+from __future__ import annotations
+
+from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.model.host_storage import MountOption
+from blackstart.model.mounting import STRICT_TYPES
+from blackstart.observe.collect.host.subject import Lines
+
+_SH = ShellFile(__file__)
+_REJECTED = {"rejected": True, "unchecked": False}
+MOUNT_OPTIONS = shell_section(
+    "mount_options",
+    8,
+    _SH("mount_options", TYPES="|".join(STRICT_TYPES)),
+    source="options of /etc/fstab, parsed by the kernel (fsconfig)",
+)
+
+
+def read_mount_options(lines: Lines) -> tuple[MountOption, ...]:
+    """Parse the rejected or unchecked fstab options from ``STATE LINE NAME`` lines.
+
+    Raises ``ValueError`` or ``KeyError``.
+    """
+    return tuple(
+        MountOption(line=int(number), name=name, rejected=_REJECTED[state])
+        for state, number, name in map(str.split, lines)
+    )

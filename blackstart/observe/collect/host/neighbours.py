@@ -1,0 +1,46 @@
+"""Read a host's addresses, neighbours, gateways and resolvers, for the site's address map."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from itertools import pairwise
+
+from blackstart.drivers.sections import ShellFile, shell_section
+from blackstart.linux import resolvers
+from blackstart.model.site_network import HostNetwork
+from blackstart.observe.collect.host.subject import Lines
+
+_SH = ShellFile(__file__)
+_TABLES = _SH("tables") + resolvers.SCRIPT
+_REFRESH = _SH("refresh", RESOLVERS=resolvers.LIST_SERVERS)
+_SOURCE = "ip neigh, bridge fdb"
+NEIGHBOURS = shell_section("neighbours", 10, _REFRESH + _TABLES, source=_SOURCE)
+CACHED_NEIGHBOURS = shell_section("neighbours", 10, _TABLES, source=_SOURCE)
+"""The same section without any packet, for ``compare.requests: false``."""
+
+
+def parse_host_network(lines: Lines) -> HostNetwork:
+    """Parse the output of ``NEIGHBOURS``. A table that could not be read is empty."""
+    addresses, neighbours, ports = {}, {}, {}
+    gateways: list[str] = []
+    for words in map(str.split, lines):
+        match words:
+            case ["address", _, interface, "inet" | "inet6", address, *_]:
+                addresses[address.partition("/")[0]] = interface
+            case ["route", *_] if gateway := dict(pairwise(words)).get("via"):
+                gateways.append(gateway)
+            case ["neighbour", address, "dev", _, "lladdr", mac, *_]:
+                neighbours[address] = mac
+            case ["port", mac, port]:
+                ports[mac] = port
+    servers: tuple[str, ...] = ()
+    with suppress(OSError):
+        servers = resolvers.upstream_servers(partial(resolvers.file_in_output, lines))
+    return HostNetwork(
+        addresses=addresses,
+        neighbours=neighbours,
+        bridge_ports=ports,
+        resolvers=servers,
+        gateways=tuple(dict.fromkeys(gateways)),
+    )

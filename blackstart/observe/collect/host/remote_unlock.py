@@ -1,0 +1,41 @@
+"""Read how an initrd with Dropbear gets its IP address (``ip`` in initramfs-tools(7))."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
+from blackstart.model.located import Line
+from blackstart.model.observed import Observed
+from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+
+_SH = ShellFile(__file__)
+
+
+def parse_initrd_ip_settings(lines: Lines) -> tuple[Line, ...]:
+    """Parse the initrd's ``ip`` settings from ``FILE:LINE:VALUE`` lines. Raises ``ValueError``."""
+    return tuple(
+        Line(file=file, line=int(number), text=value.partition("#")[0].strip("\"' \t"))
+        for file, number, value in (line.split(":", 2) for line in lines)
+    )
+
+
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+    return {"initrd_ssh_ip_settings": reader.fact("unlock_address", parse_initrd_ip_settings)}
+
+
+REMOTE_UNLOCK = Subject(
+    _parse_facts,
+    (
+        only_if_path_exists(
+            shell_section(
+                "unlock_address",
+                5,
+                HIDDEN + _SH("unlock_address"),
+                source="/etc/initramfs-tools, /proc/cmdline",
+            ),
+            "/usr/share/initramfs-tools/hooks/dropbear",
+        ),
+    ),
+)

@@ -1,0 +1,41 @@
+"""Find the directories with files that a boot deletes, and when those files were written."""
+
+from __future__ import annotations
+
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.model.host_unsaved import VolatileDirectory
+from blackstart.observe.collect.host.subject import Lines, Subject
+
+
+def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
+    """Parse the output of ``volatile_files.sh``. Raises ``ValueError``."""
+    found, booted, uptime_s = [], 0.0, 0.0
+    for line in lines:
+        match line.split(" ", 3):
+            case ["clock", now, uptime]:
+                # BusyBox does not expand %N.
+                uptime_s = float(uptime)
+                booted = float(now.rstrip("%N")) - uptime_s
+            case ["directory", oldest, newest, path]:
+                first_s, last_s = float(oldest) - booted, float(newest) - booted
+                found.append(
+                    VolatileDirectory(path=path, first_s=first_s, last_s=last_s, uptime_s=uptime_s)
+                )
+            case _:
+                raise NotUnderstood(line[:80])
+    return tuple(found)
+
+
+VOLATILE_FILES = Subject(
+    lambda reader: {
+        "directories_wiped_at_boot": reader.fact("volatile_files", parse_volatile_directories)
+    },
+    (
+        shell_section(
+            "volatile_files",
+            8,
+            ShellFile(__file__)("volatile_files"),
+            source="find in /tmp, /run and each tmpfs",
+        ),
+    ),
+)

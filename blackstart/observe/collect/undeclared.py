@@ -1,0 +1,83 @@
+"""Add the state of undeclared guests, containers and mounts to each snapshot of a drill."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.model.census import Census, FoundMount, undeclared_keys, with_census_additions
+from blackstart.model.facts import AVAILABLE, Mount, SiteFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.subjects import AT_ONCE
+from blackstart.observe.collect.host.census import read_containers
+from blackstart.observe.collect.host.state import collect_mounts
+from blackstart.observe.collect.host.subject import derive_fact
+from blackstart.pace import paced
+
+HOST_S = paced(40.0)
+
+
+@dataclass(frozen=True, slots=True)
+class WithUndeclared:
+    """A ``FactsSource`` wrapper that also reports what the inventory omits.
+
+    ``source`` must read all guests, declared or not.
+    """
+
+    source: Callable[[], SiteFacts]
+    inventory: Inventory
+    runner: CommandRunner
+    census: Census
+
+    def __call__(self) -> SiteFacts:
+        """Take a snapshot with separate fields for undeclared guests, containers and mounts."""
+        facts, hosts = self.source(), self.census.hosts
+        keys = undeclared_keys(with_census_additions(self.inventory, self.census))
+        read = self._read_hosts()
+        tables = {name: host.mounts for name, host in facts.hosts.items()}
+        return facts.model_copy(
+            update={
+                "guests": {name: it for name, it in facts.guests.items() if name not in keys},
+                "undeclared_guests": {
+                    key: facts.guests[name] for name, key in keys.items() if name in facts.guests
+                },
+                "undeclared_containers": {
+                    host: seen for (what, host), seen in read.items() if what == "containers"
+                },
+                "undeclared_mounts": {
+                    host: derive_fact(
+                        tables.get(host) or read["mounts", host], partial(_mount_states, it.mounts)
+                    )
+                    for host, it in hosts.items()
+                    if it.mounts
+                },
+            }
+        )
+
+    def _read_hosts(self) -> dict[tuple[str, str], Observed[Any]]:
+        calls: dict[tuple[str, str], Callable[[], Observed[Any]]] = {}
+        for host, found in self.census.hosts.items():
+            if found.has_containers:
+                calls["containers", host] = partial(
+                    read_containers, self.runner, host, inventory=self.inventory, timeout_s=HOST_S
+                )
+            if found.mounts and host not in self.inventory.nodes:
+                calls["mounts", host] = partial(collect_mounts, self.runner, host, timeout_s=HOST_S)
+        results = gather(calls, workers=AT_ONCE, timeout_s=2 * HOST_S)
+        return {
+            key: unknown_fact(f"ssh {key[1]}", it) if isinstance(it, DriverError) else it
+            for key, it in results.items()
+        }
+
+
+def _mount_states(found: Iterable[FoundMount], table: Iterable[Mount]) -> dict[str, str]:
+    """Describe the state of each mount. An on-demand mount counts as available while idle."""
+    answers = {it.target: it.answers for it in table if it.fstype != "autofs"}
+    states = {True: AVAILABLE, False: "not answering", None: "not mounted"}
+    return {it.path: states[answers.get(it.path, None if it.required else True)] for it in found}

@@ -1,0 +1,169 @@
+"""Read what a file server knows about its clients' writes.
+
+NFSv4 and Samba list open files. NFSv3 and ksmbd do not, and a client that copies small files has
+none open for long, so the traffic of each connection is sampled too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+
+from blackstart.drivers.sections import NotUnderstood, Section, ShellFile, shell_section
+from blackstart.linux.mounts import parse_mountinfo, unescape
+from blackstart.model.mount_answer import PORTS
+from blackstart.model.open_writes import (
+    NfsExport,
+    ServedFile,
+    ServerQuery,
+    ServerWrites,
+    ShareProtocol,
+    Traffic,
+)
+from blackstart.observe.collect.writes.addresses import address_of_endpoint
+from blackstart.observe.collect.writes.contents import content_by_name
+from blackstart.observe.collect.writes.samba import parse_smbstatus
+from blackstart.pace import paced_seconds
+
+SAMPLE_S = 3
+_SHELL = ShellFile(__file__)
+_CONNECTION = re.compile(r"\d+\s+\d+\s+\S+:(\d+)\s+(\S+:\d+)\s*")
+_NFS4_OPEN = re.compile(r'.* superblock: "([^"]+)"(?:, filename: "(.*?)", owner: )?')
+_ROOT_EXPORT = re.compile(r"[(,]fsid=(0|root)[,)]")
+
+
+def sections(query: ServerQuery) -> Iterator[Section]:
+    """Yield the sections that query the server for the protocols in ``query``."""
+    functions = _SHELL("functions")
+    activity = functions + _SHELL("activity", SAMPLE_S=SAMPLE_S)
+    yield shell_section("activity", SAMPLE_S + 10, activity, source="ss -tin")
+    if "nfs" in query.protocols:
+        search = _SHELL(
+            "paths", WITH_OPENS=str(query.needs_paths).lower(), SEARCH_S=paced_seconds(4)
+        )
+        yield shell_section("exports", 5, _SHELL("exports"), source="/var/lib/nfs/etab")
+        yield shell_section("nfs4", 10, f"{functions}nfs4_opens", source="/proc/fs/nfsd/clients")
+        yield shell_section("paths", 15, functions + search, source="find in the exports")
+    if "smb" in query.protocols:
+        yield shell_section("samba", 15, _SHELL("samba"), source="smbstatus")
+
+
+def parse(outputs: Mapping[str, Sequence[str]]) -> ServerWrites:
+    """Parse the output of ``sections``. Raises ``ValueError``."""
+    first, last = _parse_samples(outputs["activity"])
+    paths = [line.partition(" ")[::2] for line in outputs.get("paths", ())]
+    written = None
+    if first.written is not None and last.written is not None:
+        written = max(last.written - first.written, 0)
+    return ServerWrites(
+        files=(
+            *_parse_nfs4_opens(outputs.get("nfs4", ()), paths),
+            *parse_smbstatus(outputs.get("samba", ())),
+        ),
+        locks=tuple(_nfs_file("", lock, "", paths) for lock in sorted(first.locks & last.locks)),
+        traffic=tuple(_traffic_between(first, last)),
+        exports=tuple(_parse_exports(outputs.get("exports", ()), first, last)),
+        nfs_written=written,
+    )
+
+
+@dataclass
+class _Sample:
+    """The server's counters at one moment. Connections are keyed by protocol and endpoint."""
+
+    received: Counter[tuple[ShareProtocol, str]] = field(default_factory=Counter)
+    sent: Counter[tuple[ShareProtocol, str]] = field(default_factory=Counter)
+    written: int | None = None
+    written_by_export: Counter[str] = field(default_factory=Counter)
+    locks: set[str] = field(default_factory=set)
+
+
+def _parse_samples(lines: Sequence[str]) -> list[_Sample]:
+    _, *blocks = re.split(r"(?m)^sample$", "\n".join(lines))
+    if len(blocks) != 2:
+        raise NotUnderstood(f"expected two samples of the connections, got {len(blocks)}")
+    return [_parse_sample(block.splitlines()) for block in blocks]
+
+
+def _parse_sample(lines: Sequence[str]) -> _Sample:
+    sample, export = _Sample(), ""
+    for line, following in zip(lines, [*lines[1:], ""], strict=True):
+        if connection := _CONNECTION.fullmatch(line):
+            protocol: ShareProtocol = "nfs" if int(connection[1]) == PORTS["nfs"] else "smb"
+            counters = dict(re.findall(r"\bbytes_(received|acked):(\d+)", following))
+            sample.received[protocol, connection[2]] += int(counters.get("received", 0))
+            sample.sent[protocol, connection[2]] += int(counters.get("acked", 0))
+        match line.split():
+            case ["io", _, written]:
+                sample.written = int(written)
+            case ["th", "0", *_]:  # the module is loaded, but the server is not running
+                sample.written = None
+            case ["export", "io_write:", written]:
+                sample.written_by_export[export] += int(written)
+            case ["export", path, *_] if path.startswith("/"):
+                export = unescape(path)
+            case ["lock", file]:
+                sample.locks.add(file)
+    return sample
+
+
+def _traffic_between(first: _Sample, last: _Sample) -> Iterator[Traffic]:
+    totals: dict[tuple[ShareProtocol, str], tuple[int, int]] = {}
+    growth = last.received - first.received, last.sent - first.sent
+    for protocol, endpoint in last.received:
+        key = protocol, address_of_endpoint(endpoint)
+        received, sent = totals.get(key, (0, 0))
+        totals[key] = received + growth[0][protocol, endpoint], sent + growth[1][protocol, endpoint]
+    for (protocol, client), (received, sent) in totals.items():
+        yield Traffic(protocol=protocol, client=client, received=received, sent=sent)
+
+
+def _parse_nfs4_opens(
+    lines: Sequence[str], paths: Sequence[tuple[str, str]]
+) -> Iterator[ServedFile]:
+    client, has_expired = "", False
+    for line in lines:
+        key, _, value = line.partition(": ")
+        if key == "address":
+            client, has_expired = address_of_endpoint(value.strip('"')), False
+        elif key == "status":  # the server keeps the state of a vanished client for a day
+            has_expired = value in ("courtesy", "expirable")
+        elif (match := _NFS4_OPEN.match(line)) and not has_expired:
+            yield _nfs_file(client, match[1], match[2] or "", paths)
+
+
+def _nfs_file(
+    client: str, identity: str, name: str, paths: Sequence[tuple[str, str]]
+) -> ServedFile:
+    """Describe the file ``MAJOR:MINOR:INODE``, with its full path if the search has found it."""
+    major, minor, inode = identity.split(":")
+    found = {path for number, path in paths if number == inode and path.endswith(name)}
+    path = found.pop() if len(found) == 1 else name.lstrip("/") or f"inode {inode}"
+    return ServedFile(
+        protocol="nfs",
+        client=client,
+        path=path,
+        content=content_by_name(path),
+        device=f"{int(major, 16)}:{int(minor, 16)}",
+        inode=int(inode),
+    )
+
+
+def _parse_exports(lines: Sequence[str], first: _Sample, last: _Sample) -> Iterator[NfsExport]:
+    mounts = parse_mountinfo(line[6:] for line in lines if line.startswith("mount "))
+    entries = [line.split()[1:] for line in lines if line.startswith("export /")]
+    growth = last.written_by_export - first.written_by_export
+    for escaped in dict.fromkeys(entry[0] for entry in entries):
+        path = PurePosixPath(unescape(escaped))
+        above = [mount for mount in reversed(mounts) if path.is_relative_to(mount.path)]
+        below = [mount for mount in mounts if PurePosixPath(mount.path).is_relative_to(path)]
+        nearest = sorted(above, key=lambda mount: -len(mount.path))[:1]
+        yield NfsExport(
+            path=str(path),
+            is_root=any(_ROOT_EXPORT.search(entry[-1]) for entry in entries if entry[0] == escaped),
+            devices=frozenset(mount.device for mount in (*nearest, *below)),
+            written=growth[str(path)] if last.written_by_export else None,
+        )

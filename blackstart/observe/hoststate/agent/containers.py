@@ -1,0 +1,169 @@
+"""Read the images, ports and volumes of the running Docker and Podman containers."""
+
+from __future__ import annotations
+
+import http.client
+import itertools
+import json
+import os
+import pwd
+import re
+import socket
+import subprocess
+from collections.abc import Container, Mapping, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from blackstart.observe.hoststate.agent.actions import upstream_of
+from blackstart.observe.hoststate.agent.compose import restart_policy_edit
+from blackstart.observe.hoststate.agent.jobs import Job, Json
+from blackstart.observe.hoststate.agent.processes import Process
+
+DOCKER_SOCKET = "/var/run/docker.sock"
+RANDOM_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
+_TRAEFIK_TARGET = re.compile(r"traefik\.http\.services\.(.+)\.loadbalancer\.server\.(port|url)")
+
+
+def engine_jobs(processes: Sequence[Process], keys: Mapping[str, str]) -> dict[str, Job]:
+    """Return a job for each running engine. ``keys`` maps Docker's names to their stable keys.
+
+    An engine without a running container is not queried, because that could start it.
+    """
+    jobs: dict[str, Job] = {"docker": partial(_inspect_docker, keys)} if keys else {}
+    monitors: dict[tuple[int, int], set[str]] = {}
+    for process in processes:
+        if process.name == "conmon" and "podman" in process.option("--exit-command"):
+            monitors.setdefault(process.owner_ids, set()).add(process.option("-c", "--cid"))
+    for owner, ids in monitors.items():
+        jobs[f"podman {owner[0]}"] = partial(_inspect_podman, owner, sorted(ids))
+    return jobs
+
+
+def _inspect_docker(keys: Mapping[str, str]) -> Json:
+    with closing(http.client.HTTPConnection("docker")) as connection:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.connect(DOCKER_SOCKET)
+        found = {}
+        for name, key in keys.items():
+            connection.request("GET", f"/containers/{name}/json")
+            response = connection.getresponse()
+            document = json.load(response)
+            if response.status == 200 and document["State"]["Running"]:
+                found[key] = _describe(document, "docker")
+        return found
+
+
+def _inspect_podman(owner: tuple[int, int], ids: Sequence[str]) -> Json:
+    user = pwd.getpwuid(owner[0])
+    environment = {"PATH": os.environ["PATH"], "HOME": user.pw_dir}
+    if owner[0]:
+        environment["XDG_RUNTIME_DIR"] = f"/run/user/{owner[0]}"
+    if owner[0] != os.geteuid():
+        os.setgid(owner[1])
+        os.setuid(owner[0])
+    command = ["podman", "container", "inspect", "--", *ids]
+    output = subprocess.run(command, capture_output=True, check=False, env=environment, cwd="/")
+    documents = json.loads(output.stdout)
+    found: Json = {}
+    for document in (it for it in documents if not it.get("IsInfra")):
+        key, given = document["Name"], document["Config"].get("CreateCommand") or ["--name"]
+        container = _describe(document, "podman")
+        if RANDOM_NAME.fullmatch(key) and not any(it.startswith("--name") for it in given):
+            key = key_by_image(container["image"], found)
+        is_managed = "PODMAN_SYSTEMD_UNIT" in json.dumps(document["Config"]) or (
+            document["HostConfig"].get("RestartPolicy") or {}
+        ).get("Name") in ("always", "unless-stopped")
+        is_throwaway = key != document["Name"] or document["HostConfig"].get("AutoRemove")
+        one_off = is_throwaway and not (is_managed or container["published"])
+        found[key] = container | {
+            "one_off": bool(one_off),
+            "user": user.pw_name if owner[0] else "",
+        }
+    return found
+
+
+def key_by_image(image: str, taken: Container[str]) -> str:
+    """Return a stable key for a container whose name its engine chooses anew at each start."""
+    stem = f"unnamed-{re.split('[:@]', image.rpartition('/')[2])[0]}"
+    keys = (f"{stem}-{number}" for number in itertools.count(1))
+    return next(it for it in keys if it not in taken)
+
+
+def _traefik_routes(document: Mapping[str, Any]) -> list[tuple[str, list[str]]]:
+    """Return the rule of each Traefik router in a container's labels, with its upstreams."""
+    config, name = document["Config"], document["Name"].lstrip("/")
+    labels = {key.lower(): value for key, value in (config.get("Labels") or {}).items()}
+    targets = {
+        match[1]: f"{name}:{value}" if match[2] == "port" else upstream_of(value)
+        for key, value in labels.items()
+        if (match := _TRAEFIK_TARGET.fullmatch(key))
+    }
+    # Without a port in the labels, Traefik uses the lowest one that the container exposes.
+    exposed = (document.get("NetworkSettings") or {}).get("Ports") or ()
+    ports = sorted(int(port.partition("/")[0]) for port in exposed)
+    default = [*targets.values()] or [f"{name}:{port}" for port in ports[:1]]
+    routes = []
+    for key, rule in labels.items():
+        if key.startswith("traefik.http.routers.") and key.endswith(".rule"):
+            service = labels.get(f"{key.removesuffix('.rule')}.service", "")
+            service = service.lower().removesuffix("@docker")
+            others = [] if "@" in service else default
+            routes.append((rule, [targets[service]] if service in targets else others))
+    return routes
+
+
+def _describe(document: Mapping[str, Any], engine: str) -> Json:
+    network = document.get("NetworkSettings") or {}
+    labels = document["Config"].get("Labels") or {}
+    addresses = {
+        it["IPAddress"]: it.get("Gateway", "")
+        for it in (network.get("Networks") or {}).values()
+        if it.get("IPAddress")
+    }
+    settings = json.dumps([document["Config"].get(it) for it in ("Env", "Cmd")])
+    networks = {it.rpartition(".")[0] for it in addresses}
+    # Podman before 4.0 calls it Healthcheck.
+    health = document["State"].get("Health") or document["State"].get("Healthcheck") or {}
+    policy = (document["HostConfig"].get("RestartPolicy") or {}).get("Name") or "no"
+    return {
+        "engine": engine,
+        "restart": "remove" if document["HostConfig"].get("AutoRemove") else policy,
+        "compose_edit": restart_policy_edit(labels) if policy in ("no", "on-failure") else "",
+        "health": health.get("Status", "") if engine == "podman" else "",
+        "user": "",
+        "id": document["Id"],
+        "name": document["Name"].lstrip("/"),
+        "image": document["Config"].get("Image") or "",
+        "pid": document["State"]["Pid"],
+        "published": {
+            port: [[it.get("HostIp") or "0.0.0.0", int(it["HostPort"])] for it in bindings]  # noqa: S104
+            for port, bindings in (network.get("Ports") or {}).items()
+            if bindings
+        },
+        "addresses": addresses,
+        "networks": sorted(network.get("Networks") or ()),
+        "aliases": [
+            *filter(None, [labels.get("com.docker.compose.service")]),
+            document["Name"].lstrip("/"),
+        ],
+        "dns": document["HostConfig"].get("Dns") or [],
+        "prefix_lengths": {
+            attachment.get("IPAddress", ""): attachment.get("IPPrefixLen")
+            for attachment in (network.get("Networks") or {}).values()
+        },
+        "peers": [
+            it
+            for it in re.findall(r"\b\d+\.\d+\.\d+\.\d+\b(?!/\d)", settings)
+            if it.rpartition(".")[0] in networks
+        ],
+        "volumes": {
+            it["Destination"]: it.get("Source", "")
+            for it in document.get("Mounts") or ()
+            if it.get("Type") in ("bind", "volume")
+        },
+        "routes": _traefik_routes(document),
+        "one_off": bool(document["HostConfig"].get("AutoRemove"))
+        and not document["HostConfig"].get("PortBindings"),
+        "on_demand": "sablier" in json.dumps(labels).lower(),
+    }

@@ -1,0 +1,340 @@
+"""Identify listeners by their process, configuration or image, and choose harmless requests.
+
+A port number alone identifies nothing: port 9100 may be a metrics exporter or a printer. Each
+function here runs in the process's own view of the files.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from blackstart.linux.networks import is_address, is_loopback
+from blackstart.observe.hoststate.agent.greetings import greeting_questions, read_configuration
+from blackstart.observe.hoststate.agent.jobs import Json, read_text
+from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.web_servers import (
+    Site,
+    WebServer,
+    is_host_name,
+    read_apache,
+    read_caddy,
+    read_nginx,
+)
+
+MOST_NAMES = 48
+MOST_NAMES_WITH_RATE_LIMIT = 8
+"""AdGuard Home answers 20 queries a second to each client."""
+DNS_SERVERS = re.compile(
+    r"unbound|named|dnsmasq|pihole-FTL|AdGuardHome|coredns|pdns_(server|recursor)|kresd|blocky"
+)
+MOST_LEASES = 3
+_NEVER = 1 << 40
+_LEASE_FILES = {
+    "dnsmasq": ["/var/lib/misc/dnsmasq.leases", "/var/lib/dnsmasq/dnsmasq.leases"],
+    "pihole-FTL": ["/etc/pihole/dhcp.leases"],
+}
+_RECORD = r"([@\w.-]+)\s+(?:\d+\w?\s+)?(?:IN\s+)?(A|AAAA|CNAME|MX|PTR|SRV|TXT)\s"
+_BUILT_IN_NAME = re.compile(r"^(localhost|ip6-)|\.127\.in-addr\.arpa$|(\.0){31}\.ip6\.arpa$")
+_FORWARDERS = re.compile(
+    r'name: *"?\."?((?:\s+forward-(?!zone).*)+)|(?<![\w-])server=(\S+)|forwarders\s*\{([^}]*)'
+    r"|upstreams *= *\[([^]]*)|upstream_dns:((?:\s+- .*)+)|forward \. (.*)"
+)
+"""Matches the upstreams of Unbound, dnsmasq, BIND, Pi-hole, AdGuard Home and CoreDNS."""
+_APPLICATIONS = {
+    # A program or image, and its HTTP ports; negative ones use TLS.
+    r"pveproxy": (-8006,),
+    r"proxmox-backup-": (-8007,),
+    r"home-?assistant|hass": (8123,),
+    r"jellyfin|emby": (8096,),
+    r"plex": (32400,),
+    r"grafana|gitea|forgejo|homepage|AdGuardHome": (3000, 80),
+    r"pihole": (80,),
+    r"portainer": (9000, -9443),
+    r"uptime-kuma": (3001,),
+    r"immich[-_]server": (2283,),
+    r"paperless": (8000,),
+    r"vaultwarden": (80,),
+    r"prometheus": (9090, 9100),
+    r"node[-_]exporter": (9100,),
+    r"navidrome": (4533,),
+    r"node-red": (1880,),
+    r"sonarr|radarr|lidarr|prowlarr": (8989, 7878, 8686, 9696),
+    r"zigbee2mqtt": (8080,),
+    r"influxd": (8086,),
+    r"syncthing": (8384,),
+    r"radicale": (5232,),
+    r"minidlna": (8200,),
+}
+"""Transmission is left out, because it counts any request as a failed login."""
+_START_PAGES = {"influxd": "/ping"}
+"""The paths for the applications that have no page at ``/``."""
+_STATUS_PAGES = {
+    # What an identified application publishes without a login: a path, and fields of its JSON.
+    "nextcloud": ("/status.php", ["installed", "maintenance", "needsDbUpgrade"]),
+    "jellyfin": ("/System/Info/Public", ["StartupWizardCompleted", "Id"]),
+    "immich": ("/api/server/config", ["isInitialized"]),
+    "gitea|forgejo": ("/api/healthz", ["checks"]),
+    "grafana": ("/api/health", []),
+    "portainer": ("/api/users/admin/check", []),
+}
+_INTERPRETERS = re.compile(r"(python|node(js)?|dotnet|mono|ruby|perl|java|busybox)[\d.]*")
+_RELAYS = re.compile(r"socat|ser2net|p910\w+|n(et)?c(at)?|sshd?|stunnel\d?|haproxy")
+"""Programs that pass any bytes on, whatever their image or their arguments mention."""
+_HTTP_PROGRAM = re.compile(
+    r"(httpd|lighttpd|darkhttpd|mini_httpd|thttpd|gunicorn|uvicorn|hypercorn|daphne|waitress-serve"
+    r"|http\.server|flask)($|[: ])"
+)
+_HTTP_COMMAND = re.compile(r"\S*php[\d.]* .*-S |\S*python.* \S*manage\.py runserver")
+_HTTP_SOURCE = re.compile(
+    r"\bhttp\.server\b|\b(flask|fastapi|bottle|aiohttp|tornado\.web|cherrypy)\b"
+    r"|[\"'](node:)?(http|express|fastify|koa)[\"']"
+)
+_SERVES = re.compile(r"HTTPServer\(|RequestHandler|\.run(_app)?\(|\.listen\(|quickstart\(")
+_OTHER_SERVER = re.compile(
+    r"socket\.(socket|create_server)\(|start_server\(|(Base|Stream)RequestHandler"
+    r"|[\"'](node:)?(net|tls|https)[\"']|wrap_socket|ssl_context"
+)
+Route = tuple[str, list[str]]
+"""The rule of a Traefik router, and its upstreams."""
+
+
+def read_web_server(process: Process) -> WebServer | None:
+    """Return the configuration of a web server that has virtual hosts."""
+    if process.name in ("nginx", "openresty"):
+        return read_nginx(process)
+    if process.name in ("apache2", "httpd") and not process.program.startswith("busybox"):
+        server = read_apache(process)
+        return server if server.only_http else None
+    return read_caddy(process) if process.name == "caddy" else None
+
+
+def questions_for(  # noqa: PLR0913
+    process: Process,
+    port: str,
+    *,
+    image: str,
+    tcp_ports: int,
+    routes: Sequence[Route],
+    server: WebServer | None,
+) -> list[Json]:
+    """Return the requests for a listener such as ``80/tcp``; none if it is not identified.
+
+    ``tcp_ports`` is the number of ports that the process listens on, and ``routes`` are the Traefik
+    routes of the host's containers. ``server`` is the result of ``read_web_server``.
+    """
+    number, _, transport = port.partition("/")
+    if transport == "udp":
+        is_dns = DNS_SERVERS.fullmatch(process.name) and int(number) in _dns_ports(process)
+        return list(_dns_questions(process)) if is_dns else []
+    if process.name == "mosquitto":
+        return list(_mqtt_questions(process, int(number)))
+    if (process.name, number) in (("smbd", "445"), ("ganesha.nfsd", "2049")):
+        return [{"protocol": "smb" if process.name == "smbd" else "nfs"}]
+    if greetings := greeting_questions(process, number):
+        return greetings
+    # A proxy inside an image may serve any protocol, so its own configuration decides.
+    about = f"{process.name} {image.rpartition(':')[0] or image} {_program_of(process)}"
+    if _RELAYS.fullmatch(process.name):
+        return []
+    server = server or _simple_server(process, about, int(number), tcp_ports, routes)
+    questions = list(_http_questions(server, int(number)))
+    about += " ".join(server.roots if len(server.sites) == 1 else ())
+    for pattern, (path, fields) in _STATUS_PAGES.items():
+        if questions and re.search(pattern, about, re.IGNORECASE):
+            questions.append({**questions[0], "path": path, "fields": fields})
+    return questions
+
+
+def _program_of(process: Process) -> str:
+    """Return the name of the program, or of the script or module that an interpreter runs."""
+    first, *rest = process.arguments
+    if _INTERPRETERS.fullmatch(posixpath.basename(first)):
+        return next((it for it in rest if not it.startswith("-")), "")
+    return posixpath.basename(first.partition(" -")[0])
+
+
+def _simple_server(
+    process: Process, about: str, port: int, tcp_ports: int, routes: Sequence[Route]
+) -> WebServer:
+    if process.name == "traefik":
+        hosts: dict[str, list[str]] = {}
+        for rule, upstreams in routes:
+            for name in filter(is_host_name, re.findall(r"Host\(`([^`]+)`\)$", rule)):
+                hosts.setdefault(name, []).extend(upstreams)
+        return WebServer(
+            [
+                Site(number, number == 443, [name], {"/": upstreams})
+                for number in (80, 443)
+                for name, upstreams in hosts.items()
+            ]
+        )
+    for pattern, numbers in _APPLICATIONS.items():
+        if re.search(rf"(?<![a-z])({pattern})", about, re.IGNORECASE):
+            path = _START_PAGES.get(pattern, "/")
+            return WebServer([Site(abs(number), number < 0, [], {path: []}) for number in numbers])
+    command = " ".join(process.arguments)
+    serves = (
+        _HTTP_PROGRAM.match(posixpath.basename(_program_of(process)))
+        or _HTTP_COMMAND.match(command)
+        or _script_serves_http(process)
+    )
+    if not serves or tcp_ports != 1:
+        return WebServer()
+    if re.search(r"--(ssl-)?certfile", command):
+        return WebServer([Site(port, True, [], {"/": []})])
+    return WebServer(only_http=True)
+
+
+def _script_serves_http(process: Process) -> bool:
+    """Return whether an interpreter runs a script that starts an HTTP server and no other."""
+    if not re.match(r"python|node", posixpath.basename(process.arguments[0])):
+        return False
+    script = _program_of(process)
+    text = script if script == process.option("-c", "-e") else read_text(script, 1 << 18)
+    return bool(_HTTP_SOURCE.search(text) and _SERVES.search(text)) and not _OTHER_SERVER.search(
+        text
+    )
+
+
+def _http_questions(server: WebServer, port: int) -> Iterator[Json]:
+    sites = [it for it in server.sites if it.port == port]
+    if port in server.other_ports:
+        return
+    if not sites and server.only_http:
+        sites = [Site(port, port in (443, 8443), [], {"/": []})]
+    tls = any(it.tls for it in [it for it in sites if it.is_enabled] or sites)
+    seen: set[tuple[str, str]] = set()
+    for site in sites:
+        for name in site.names[:4] or [""]:
+            for path, upstreams in site.paths.items():
+                if (name, path) not in seen and len(seen) < MOST_NAMES:
+                    seen.add((name, path))
+                    question = {"name": name, "path": path, "tls": tls, "upstreams": upstreams}
+                    roots = [] if upstreams else site.roots
+                    access = {"guarded": site.guarded, "rate_limited": site.rate_limited}
+                    access["lan"] = site.lan_only
+                    yield {"protocol": "http", "roots": roots, **access, **question}
+
+
+def _mqtt_questions(process: Process, port: int) -> Iterator[Json]:
+    text = read_configuration(process.option("-c", "--config-file"))
+    text += read_configuration(*(f"{it}/*.conf" for it in re.findall(r"include_dir +(\S+)", text)))
+    blocks = re.split(r"(?m)^\s*listener +", text)
+    own = next((it for it in blocks[1:] if it.split()[:1] == [str(port)]), None)
+    if own is None and port != 1883:
+        return
+    if not re.search(r"protocol +websockets|require_certificate +true|psk_hint", own or ""):
+        yield {"protocol": "mqtt", "tls": "certfile" in (own or "")}
+
+
+def _dns_text(process: Process) -> str:
+    patterns = {
+        "unbound": ("/etc/unbound/*.conf", "/etc/unbound/*.d/*.conf"),
+        "dnsmasq": ("/etc/dnsmasq.conf", "/etc/dnsmasq.d/*"),
+        "pihole-FTL": ("/etc/dnsmasq.d/*", "/etc/pihole/pihole.toml"),
+        "coredns": (process.option("-conf") or "Corefile", "/etc/coredns/custom/*"),
+        "named": ("/etc/bind/named.conf.local", "/etc/named.conf"),
+        "AdGuardHome": ("/opt/AdGuardHome/AdGuardHome.yaml", "AdGuardHome.yaml"),
+    }.get(process.name, ())
+    given = process.option("-c", "-C", "--config", "--conf-file")
+    options = "\n".join(it.lstrip("-") for it in process.arguments if it.startswith("--"))
+    files = (given,) if given and process.name == "dnsmasq" else (given, *patterns)
+    return f"{read_configuration(*files)}\n{options}"
+
+
+def dns_forwarders(process: Process) -> list[str]:
+    """Return the other machines to which a DNS server passes all other queries, at port 53."""
+    if not DNS_SERVERS.fullmatch(process.name):
+        return []
+    text = _dns_text(process)
+    if process.name == "named":
+        text = read_configuration("/etc/bind/named.conf.options", "/etc/named.conf")
+    lists = ["".join(groups) for groups in _FORWARDERS.findall(re.sub(r"(?m)^\s*//.*", "", text))]
+    if process.name == "dnsmasq" and "no-resolv" not in text:
+        lists.append(
+            read_configuration(process.option("-r", "--resolv-file") or "/etc/resolv.conf")
+        )
+    words = re.split(r'(?:[@#]53)?[\s,;"]+', " ".join([*lists, ""]))
+    return [word for word in dict.fromkeys(words) if is_address(word) and not is_loopback(word)][:3]
+
+
+def _dns_ports(process: Process) -> set[int]:
+    """Return the DNS ports. The other UDP ports are those of DHCP, or of outgoing queries."""
+    text = f"{_dns_text(process)}\nport={process.option('-p')}"
+    configured = re.findall(r"(?m)(?:^\s*port *[:=] *|interface: *\S+@|listen-on port )(\d+)", text)
+    return {53, *map(int, configured)}
+
+
+def _zone_records(configuration: str) -> Iterator[tuple[str, str]]:
+    """Yield the records in BIND's zone files, except in those that clients update."""
+    for block in re.split(r"(?m)^\s*zone +", configuration)[1:]:
+        match = re.match(r'(?s)"([^"]+)".*?\bfile +"([^"]+)"', block)
+        if match and not re.search(r"allow-update *\{ *(?! |none)|update-policy", block):
+            for name, kind in re.findall(rf"(?m)^{_RECORD}", read_text(match[2], 1 << 16)):
+                absolute = name if name.endswith(".") else f"{name}.{match[1]}"
+                yield absolute.removeprefix("@."), kind
+
+
+def _lease_questions(process: Process, configuration: str) -> Iterator[Json]:
+    """Yield a query for the names of the DHCP clients whose leases last longest."""
+    files = (
+        re.findall(r"(?m)^dhcp-leasefile=(\S+)", configuration)[-1:] or _LEASE_FILES[process.name]
+    )
+    for file in files:
+        rows = re.findall(r"(?m)^(\d+) \S+ [\d.]+ ([\w-]+) ", read_text(file, 1 << 16))
+        leases = [(int(end) or _NEVER, name.lower()) for end, name in rows]
+        for end, name in sorted(leases, reverse=True)[:MOST_LEASES]:
+            yield {
+                "protocol": "dns",
+                "name": name,
+                "path": "A",
+                "lease_file": file,
+                "lease_end": end,
+            }
+
+
+def _dns_questions(process: Process) -> Iterator[Json]:
+    text = _dns_text(process)
+    if process.name == "unbound" and not process.container:
+        with suppress(OSError, subprocess.SubprocessError):  # records added at run time
+            command = ["unbound-control", "list_local_data"]
+            listed = subprocess.run(command, capture_output=True, timeout=5, check=False).stdout
+            lines = listed.decode(errors="replace").splitlines()[:2000]
+            text += "".join(f"\nlocal-data: {it}" for it in lines)
+    records = re.findall(rf"""local-data: *["']?{_RECORD}""", text)
+    others = re.findall(r"(?m)^(mx-host|srv-host|txt-record|ptr-record)=([^,\s]+)", text)
+    records += [(name, option.partition("-")[0].upper()) for option, name in others]
+    records += [(it, "SOA") for it in re.findall(r'(?m)^\s*zone +"([^"]+)"', text)]
+    records += _zone_records(text) if process.name == "named" else ()
+    pairs = re.findall(r"(?m)^(?:address=/|host-record=)([^/,\s]+)\S*[/,]([\da-f.:]+)$", text)
+    pairs += re.findall(r"domain: *(\S+)\s+answer: *([\da-f.:]+)$", text, re.MULTILINE)
+    pairs += [(it, "") for it in re.findall(r"(?m)^cname=([^,\s]+)", text)]
+    if process.name in ("dnsmasq", "pihole-FTL"):
+        files = [*re.findall(r"(?m)^addn-hosts=(\S+)", text), "/etc/pihole/custom.list"]
+        files += ["/etc/hosts"] * (not process.container and "no-hosts" not in text)
+        hosts = read_configuration(*files) + "\n" + "\n".join(re.findall(r'"([\d.]+ \S+)"', text))
+        pairs += [(name, at) for at, name in re.findall(r"(?m)^([\da-f.:]+)\s+(\S+)", hosts)]
+    if process.name == "coredns":
+        pairs += (
+            (name, address)
+            for address, names in re.findall(r"(?m)^\s*(\d+\.[\d.]+)[ \t]+(.+)", text)
+            for name in names.split()
+        )
+    blocked = ("0.0.0.0", "::")  # noqa: S104 - the addresses of a blocklist
+    records += [(it, "AAAA" if ":" in at else "A") for it, at in pairs if at not in blocked]
+    local = ((name.rstrip(".").lower(), kind) for name, kind in records)
+    wanted = [it for it in dict.fromkeys(local) if is_host_name(it[0].replace("_", "x"))]
+    wanted = [it for it in wanted if not _BUILT_IN_NAME.search(it[0])]
+    wanted.sort(key=lambda it: it[1] == "PTR")
+    limit = MOST_NAMES_WITH_RATE_LIMIT if process.name == "AdGuardHome" else MOST_NAMES
+    # One name shows whether a blocklist is still loaded.
+    sample = [(it, "A") for it, at in pairs if at == blocked[0] and is_host_name(it)][:1]
+    for name, kind in [*(wanted[:limit] or [("localhost", "A")]), *sample]:
+        yield {"protocol": "dns", "name": name, "path": kind}
+    if process.name in ("dnsmasq", "pihole-FTL"):
+        yield from _lease_questions(process, text)
+    yield {"protocol": "dns", "name": ".", "path": "NS", "upstreams": ["its upstream resolver"]}

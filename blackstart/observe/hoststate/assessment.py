@@ -1,0 +1,431 @@
+"""Turn a comparison into findings: one for each cause, with its reason, unless it is tolerated."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date
+from typing import Literal
+
+from blackstart.model.comparing import Comparing
+from blackstart.model.coverage import Coverage
+from blackstart.model.host_comparison import HostComparison, Row
+from blackstart.model.inventory import Inventory, Tolerance
+from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.causes import Cause, group_by_cause, owner_of
+from blackstart.observe.hoststate.changes import (
+    ANY_CONTAINER,
+    STOPPED,
+    Problem,
+    StateChanges,
+    join_first_names,
+)
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparison import Rules, rules_for
+from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
+from blackstart.observe.hoststate.recovery import Sample, Status
+from blackstart.observe.hoststate.restorers import idle_s
+from blackstart.observe.hoststate.subjects import SUBJECTS
+from blackstart.observe.hoststate.subjects.workloads import NODE
+from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
+
+EVIDENCE_LINES = 12
+_PROCESSES = ("units", "user_units", "containers", "podman")
+_EXPLANATORY = ("edited", "edit_times", "killed", "programs")
+"""The parts that only explain other losses, or give warnings."""
+_KINDS = {"guests": "guest", "clusters": "cluster"} | {
+    part.name: part.counts[0] for part in SUBJECTS if part.counts
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """One cause, and the problems that follow from it.
+
+    Attributes:
+        path: Its name in ``tolerate:``.
+        explanation: The problem's text, with the log line and the edited files that explain it.
+        is_pending: Whether it is still starting, so that only a later read can decide.
+        expired: The ``tolerate:`` entry that covered it until it expired.
+        other_paths: The paths of the other ports, units and containers among its consequences.
+        onset: How far into a drill's outage it began.
+    """
+
+    problem: Problem
+    consequences: tuple[Problem, ...]
+    path: str
+    explanation: str
+    is_pending: bool
+    expired: Tolerance | None
+    log: tuple[str, ...] = ()
+    onset: str = ""
+    other_paths: tuple[str, ...] = ()
+
+    @property
+    def status(self) -> Status:
+        """Return whether waiting may bring it back."""
+        if self.is_pending:
+            return Status.RECOVERING if self.problem.is_recovering else Status.STARTING
+        return Status.FINAL if self.problem.final else Status.MISSING
+
+    @property
+    def keys(self) -> tuple[str, ...]:
+        """Return the keys of the problem and of its consequences."""
+        return tuple(problem.key for problem in (self.problem, *self.consequences))
+
+    @property
+    def reason(self) -> str:
+        """Return the explanation and the first consequence as one sentence, without the fix."""
+        reason = self.explanation + describe_consequences(self.consequences, self.problem)
+        if self.onset:
+            reason += f"; {self.onset}"
+        return f"{reason} (tolerated until {self.expired.until})" if self.expired else reason
+
+    @property
+    def evidence(self) -> tuple[str, ...]:
+        """Return all consequences, the end of the log, and how to tolerate the loss."""
+        noun = "paths" if self.other_paths else "path"
+        paths = ", ".join(f"'{path}'" for path in (self.path, *self.other_paths))
+        return (
+            *(f"{_relation(it, self.problem)}: {it.text}" for it in self.consequences),
+            *(f"log: {line}" for line in self.log[-EVIDENCE_LINES:]),
+            f"if it is intended, add to `tolerate:` the {noun} {paths}",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class ItemResult:
+    """A failed or unproven item, in the words that every method reports.
+
+    ``path`` names it in ``tolerate:``, and ``item`` in ``accept:``. ``services`` are the units and
+    containers that it affects.
+    """
+
+    problem: Problem
+    status: Status
+    verdict: Verdict
+    path: str
+    reason: str
+    evidence: tuple[str, ...] = ()
+    services: tuple[str, ...] = ()
+
+    @property
+    def item(self) -> str:
+        """Return the name of the unit, port, guest or other item."""
+        return self.problem.subject or self.problem.part
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """Whether a host came back: it did if there are no ``losses`` and nothing is ``unread``.
+
+    ``tolerated`` pairs each tolerated problem with the reason that its entry gives. ``peers`` are
+    those of the ``Rules``.
+    """
+
+    host: str
+    before: HostState = field(repr=False)
+    after: HostState = field(repr=False)
+    changes: StateChanges
+    losses: tuple[Loss, ...]
+    unread: tuple[Problem, ...]
+    warnings: tuple[Problem, ...]
+    tolerated: tuple[tuple[Problem, str], ...]
+    peers: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+    @property
+    def owners(self) -> list[str]:
+        """Return the units and containers whose logs may explain the losses, for ``read_logs``."""
+        return [*dict.fromkeys(owner_of(it.problem) for it in self.losses)]
+
+    @property
+    def named_changes(self) -> tuple[str, ...]:
+        """Return the differences that need no action, except deliberate stops."""
+        harmless = (item for item in self.warnings if not item.fix and item.kind != STOPPED)
+        return tuple(problem.text for problem in harmless)
+
+    @property
+    def awaited(self) -> list[tuple[Problem, Status]]:
+        """Return the causes of the losses, and what may be readable in a later read."""
+        unread = ((problem, Status.UNREAD) for problem in self.unread if not problem.final)
+        return [*((loss.problem, loss.status) for loss in self.losses), *unread]
+
+    def sample(self, began: float, at: float, *, has_retried: bool) -> Sample:
+        """Return this comparison as one read of a wait."""
+        tolerated = {problem.key for problem, _ in self.tolerated}
+        return Sample(
+            began,
+            at,
+            {problem.key: status for problem, status in reversed(self.awaited)},
+            {key: age_s for key, age_s in self.changes.ages.items() if key not in tolerated},
+            {problem.key: problem.due_s for problem, _ in self.awaited if problem.due_s},
+            has_retried,
+            {
+                problem.key: seconds
+                for problem, status in self.awaited
+                if status is Status.MISSING and self.changes.rebooted
+                if (seconds := idle_s(problem, self.before, self.after))
+            },
+        )
+
+    def results(self, still_starting: Verdict = Verdict.FAIL) -> list[ItemResult]:
+        """Return each cause of a loss, and then each item or part that could not be read."""
+        results = [
+            ItemResult(
+                loss.problem,
+                loss.status,
+                loss.status.verdict(still_starting),
+                loss.path,
+                loss.reason,
+                loss.evidence,
+                services_of((loss.problem, *loss.consequences), self.before),
+            )
+            for loss in self.losses
+        ]
+        for problem in self.unread:
+            verdict, path = Status.UNREAD.verdict(still_starting), path_of(self.host, problem)
+            results.append(ItemResult(problem, Status.UNREAD, verdict, path, problem.text))
+        return results
+
+    def brief_results(self, still_starting: Verdict = Verdict.FAIL) -> list[ItemResult]:
+        """Return ``results`` with one unreadable part only: they usually share their cause."""
+        parts = [problem for problem in self.unread if not problem.subject]
+        return [
+            result for result in self.results(still_starting) if result.problem not in parts[1:]
+        ]
+
+    @property
+    def coverage(self) -> Coverage:
+        """Return what came back, by kind, and what was not compared."""
+        changes = self.changes
+        stopped = (problem for problem in changes.warnings if problem.kind == STOPPED)
+        excusable = (*changes.lost, *changes.pending, *stopped)
+        absent = _count_by_kind((*excusable, *changes.unread))
+        absent["guest"] += len(changes.unjudged_guests)
+        # A problem that is neither a loss nor unread is tolerated, accepted or deliberate.
+        problems = [
+            (problem, loss.status.verdict(Verdict.FAIL))
+            for loss in self.losses
+            for problem in (loss.problem, *loss.consequences)
+        ]
+        problems += [(problem, Verdict.UNPROVEN) for problem in self.unread]
+        problems += [(problem, Verdict.PASS) for problem in excusable if problem.subject]
+        return Coverage(
+            compared=changes.compared,
+            came_back={kind: max(n - absent[kind], 0) for kind, n in changes.compared.items()},
+            not_compared=self.uncompared,
+            unjudged_guests=changes.unjudged_guests,
+            clusters=changes.redundancy,
+            missing=missing_items(problems, self.before, self.peers),
+            dns_clients=tuple(dns_clients(self.before, self.after)),
+            dns_servers=tuple(dict.fromkeys(dns_servers(self.before, self.after, self.peers))),
+        )
+
+    def with_logs(self, logs: Mapping[str, Sequence[str]]) -> Assessment:
+        """Return this assessment with each loss explained by its owner's log."""
+
+        def explained(loss: Loss) -> Loss:
+            log = tuple(logs.get(owner_of(loss.problem), ()))
+            explanation = explain(loss.problem, log, self.before, self.after)
+            relevant = tuple(relevant_lines(loss.problem, log, self.before))
+            return replace(loss, log=relevant, explanation=explanation)
+
+        return replace(self, losses=tuple(map(explained, self.losses)))
+
+    @property
+    def uncompared(self) -> tuple[str, ...]:
+        """Return everything that was not compared, each with the reason."""
+        return (*self.changes.uncompared, *(it.text for it in self.changes.unread))
+
+    def describe_pass(self, options: Comparing) -> str:
+        """Return what came back, and what the inventory or the host has excluded."""
+        return ", ".join([self.coverage.describe(), *self._limits(options)])
+
+    def _limits(self, options: Comparing) -> Iterator[str]:
+        if not options.requests:
+            yield "but no request was sent (`compare.requests: false`)"
+        if excluded := [*map(str, options.exclude_ports), *options.exclude_paths]:
+            yield f"without {join_first_names(excluded)} (excluded in `compare:`)"
+        answers = self.before.answers
+        if answers.source and not answers.known:
+            yield f"but answers and data were not compared ({answers.error})"
+        if self.tolerated:
+            yield f"except {len(self.tolerated)} tolerated"
+
+    @property
+    def table(self) -> HostComparison:
+        """Return the differences as reports show them."""
+        rows = []
+        for loss in self.losses:
+            rows.append(self._row("lost", loss.problem, loss.explanation))
+            rows += [self._row("consequence", it, it.text) for it in loss.consequences]
+        rows += [self._row("warning", it, it.text_with_fix) for it in self.warnings if it.fix]
+        rows += [self._row("tolerated", it, reason) for it, reason in self.tolerated]
+        return HostComparison(
+            host=self.host,
+            compared=self.changes.describe_compared,
+            coverage=self.coverage,
+            rows=tuple(rows),
+            uncompared=self.uncompared,
+        )
+
+    def _row(
+        self,
+        result: Literal["lost", "consequence", "warning", "tolerated"],
+        problem: Problem,
+        details: str,
+    ) -> Row:
+        return Row(
+            result=result,
+            path=path_of(self.host, problem),
+            before=problem.before or ("running" if problem.part in _PROCESSES else "absent"),
+            after=problem.after or "absent",
+            details=details,
+        )
+
+
+def _is_of_another_port(problem: Problem, cause: Problem | None) -> bool:
+    """Return whether a problem is grouped with a lost port only because one service had both."""
+    if cause is None or cause.part != "ports":
+        return False
+    return problem.owner == cause.owner and problem.port not in ("", cause.port)
+
+
+def _is_peer_port(problem: Problem, cause: Problem | None) -> bool:
+    return problem.part == "ports" and _is_of_another_port(problem, cause)
+
+
+def _relation(problem: Problem, cause: Problem | None) -> str:
+    return "likewise" if _is_peer_port(problem, cause) else "as a result"
+
+
+def _covering_problems(problem: Problem, cause: Cause) -> Iterator[Problem]:
+    """Yield the problems whose ``tolerate:`` entries cover one problem of a cause.
+
+    A unit covers what follows from it, but not other units that require it. A port covers the same
+    number of its service in the other protocol, but no other number. A request covers the firewall
+    rule that blocks it.
+    """
+    yield problem
+    is_of_client = problem.part == cause.problem.part == "clients"
+    if problem.part in _PROCESSES or (
+        is_of_client and cause.problem.owner not in ("", problem.owner)
+    ):
+        return
+    if problem.part == "firewall" and problem.after == "blocked":
+        yield from (
+            other
+            for other in cause.consequences
+            if (other.part, other.port) == ("answers", problem.port)
+        )
+    group, parent = (cause.problem, *cause.consequences), cause.problem
+    ports = {other.port: other for other in group if other.part == "ports"}
+    if _is_of_another_port(problem, parent):
+        parent = ports.get(problem.port, parent)
+    yield parent
+    number = parent.port.partition("/")[0]
+    for key, other in ports.items():
+        if _is_peer_port(other, parent) and key.partition("/")[0] == number:
+            yield other
+
+
+def describe_consequences(problems: Sequence[Problem], cause: Problem | None = None) -> str:
+    """Return the end of a finding's sentence: its first consequence, and the number of others."""
+    others = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
+    return f"; {_relation(problems[0], cause)}, {problems[0].text}{others}" if problems else ""
+
+
+def services_of(problems: Iterable[Problem], state: HostState) -> tuple[str, ...]:
+    """Return the names of the host's own units and containers that have these problems."""
+    names = {
+        f"container {key}": container.name
+        for containers in (state.engines.value, state.containers.value)
+        for key, container in (containers or {}).items()
+    }
+    owners = {owner_of(problem) for problem in problems if not problem.inner} - {"", ANY_CONTAINER}
+    return tuple(sorted(names.get(owner, owner.removeprefix("container ")) for owner in owners))
+
+
+def _count_by_kind(problems: Iterable[Problem]) -> Counter[str]:
+    """Count the items that have problems. A guest with a loss inside has not come back either."""
+    items = set()
+    for problem in (problem for problem in problems if problem.kind != NODE):
+        name = problem.subject.partition("/" if problem.part == "guests" else "#")[0]
+        if problem.part == "clusters":
+            name = problem.kind
+        items.add((problem.part, "", name))
+        if problem.part == "behaviour":
+            key = problem.owner.removeprefix("container ")
+            items.add(("units" if key == problem.owner else "containers", "", key))
+        if inner := problem.inner:
+            items.add((inner.part, name, inner.subject.partition("#")[0]))
+    return Counter(_KINDS[part] for part, _, name in items if name and part in _KINDS)
+
+
+def assess(  # noqa: PLR0913
+    host: str,
+    before: HostState,
+    after: HostState,
+    rules: Rules | None = None,
+    *,
+    tolerate: Sequence[Tolerance] = (),
+    today: date = date.max,
+) -> Assessment:
+    """Compare two states of a host, and apply the ``tolerate:`` entries that are valid today."""
+    changes = compare(before, after, rules)
+
+    def valid_entry(problem: Problem) -> Tolerance | None:
+        entry = find_tolerance(host, problem, tolerate, today)
+        return entry if entry is not None and today <= entry.until else None
+
+    remaining, tolerated = [], []
+    for cause in group_by_cause((*changes.lost, *changes.pending), before):
+        for problem in (cause.problem, *cause.consequences):
+            entries = map(valid_entry, _covering_problems(problem, cause))
+            if entry := next(filter(None, entries), None):
+                tolerated.append((problem, entry.reason))
+            else:
+                remaining.append(problem)
+    losses = (
+        Loss(
+            problem=it.problem,
+            consequences=tuple(with_error_text(other, before, after) for other in it.consequences),
+            path=path_of(host, it.problem),
+            explanation=explain(it.problem, (), before, after),
+            is_pending=it.problem in changes.pending,
+            expired=find_tolerance(host, it.problem, tolerate, today),
+            other_paths=tuple(
+                path_of(host, other)
+                for other in it.consequences
+                if other.part in _PROCESSES or _is_peer_port(other, it.problem)
+            ),
+        )
+        for it in group_by_cause(remaining, before)
+    )
+    optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units", "containers")
+    return Assessment(
+        host=host,
+        before=before,
+        after=after,
+        changes=changes,
+        losses=tuple(losses),
+        unread=tuple(
+            it for it in changes.unread if it.part not in optional and not valid_entry(it)
+        ),
+        warnings=tuple(
+            with_error_text(it, before, after) for it in changes.warnings if not valid_entry(it)
+        ),
+        tolerated=tuple(tolerated),
+        peers=rules.peers if rules else {},
+    )
+
+
+def assess_in_place(
+    inventory: Inventory, host: str, before: HostState, after: HostState, today: date
+) -> Assessment:
+    """Compare two states of a real host, by the rules and tolerances of its inventory."""
+    rules = rules_for(inventory, host)
+    return assess(host, before, after, rules, tolerate=inventory.tolerate, today=today)

@@ -1,0 +1,170 @@
+"""Follow the observed dependencies from a loss to the service and the log line that explain it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from blackstart.observe.hoststate.agent.behaviour_processes import generalise
+from blackstart.observe.hoststate.behaviour.errors import new_errors
+from blackstart.observe.hoststate.behaviour.model import Behaviour, LoggedError
+from blackstart.observe.hoststate.behaviour.templates import digest, message_of, template_digest
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.model import HostState, Question
+
+_UPSTREAM = re.compile(r"unix[:/]/*(/[^\s:|]+)|^(.*?):(\d+)")
+_MYSQL = r"mysql|mariadb|SQLSTATE\[HY000\] \[2002"
+_CLIENT_ERRORS = {
+    "MariaDB": _MYSQL,
+    "MySQL": _MYSQL,
+    "PostgreSQL": "postgres|pgsql|pg_conn|psycopg",
+}
+"""The words by which a client's error names a database engine, if not only by its name."""
+_REJECTION = re.compile(r"(?i)connect|auth|login|denied")
+
+
+@dataclass(frozen=True, slots=True)
+class Blame:
+    """The services behind a loss, from the nearest to the one at fault, and that one's error."""
+
+    chain: tuple[str, ...] = ()
+    line: str = ""
+
+
+def peers_of(owner: str, state: HostState) -> list[str]:
+    """Return the services on the same host that a service is connected to, or configured for."""
+    behaviour = state.behaviour.value
+    service = behaviour.services.get(owner) if behaviour else None
+    connections = service.connections.values() if service else ()
+    peers = [connection.peer for connection in connections if connection.peer]
+    containers = {f"container {key}": own for key, own in (state.engines.value or {}).items()}
+    named = {*containers[owner].peers} if owner in containers else set()
+    return peers + [name for name, other in containers.items() if named & {*other.addresses}]
+
+
+def question_of(problem: Problem, state: HostState) -> Question | None:
+    """Return the request whose answer was lost."""
+    exchange = (state.answers.value or {}).get(problem.subject.partition("#")[0])
+    return exchange.question if exchange and problem.part == "answers" else None
+
+
+def backends_of(problem: Problem, state: HostState) -> list[str]:
+    """Return the services on the same host to which a proxy passed a request that now fails."""
+    question = question_of(problem, state)
+    upstreams = filter(None, map(_UPSTREAM.search, question.upstreams if question else ()))
+    owners = (owner for match in upstreams for owner in _listening_at(state, *match.groups("")))
+    return [] if problem.external else [o for o in dict.fromkeys(owners) if o != problem.owner]
+
+
+def _listening_at(state: HostState, path: str, host: str, port: str) -> Iterator[str]:
+    for key, container in (state.engines.value or {}).items():
+        published = (str(outer) for own in container.published.values() for _, outer in own)
+        if (
+            host in (container.name, key.rpartition("/")[2], *container.addresses)
+            or port in published
+        ):
+            yield f"container {key}"
+            return
+    wanted = generalise(path).replace("/var/run/", "/run/") or f"{port}/tcp"
+    for owner, service in (state.behaviour.value.services if state.behaviour.value else {}).items():
+        if wanted in service.listeners and not owner.startswith("container "):
+            yield owner
+
+
+def databases_behind(problem: Problem, before: HostState, after: HostState) -> tuple[str, ...]:
+    """Return the database servers that the new errors of a service and of its backends name.
+
+    A connection that lasts for one request, as PHP's, is never observed.
+    """
+    old, new = before.behaviour.value, after.behaviour.value
+    if old is None or new is None:
+        return ()
+    owners = (problem.owner, *backends_of(problem, before))
+    log = "\n".join(error.line for own in owners for error in new_errors(old, new, own).values())
+    return tuple(
+        server.owner
+        for server in (before.databases.value or {}).values()
+        if re.search(
+            _CLIENT_ERRORS.get(server.engine, re.escape(server.engine)), log, re.IGNORECASE
+        )
+    )
+
+
+def is_known(line: str, owner: str, before: HostState) -> bool:
+    """Return whether a service logged such a line before; it may begin with its program's name."""
+    behaviour = before.behaviour.value
+    if behaviour is None or owner not in behaviour.services:
+        return False
+    digests = {template_digest(message_of(text)) for text in (line, line.partition(": ")[2])}
+    return not digests.isdisjoint(behaviour.services[owner].errors)
+
+
+def blame(problem: Problem, before: HostState, after: HostState) -> Blame:
+    """Explain the loss of a service that still runs, with errors that are new and belong to it."""
+    old, new = before.behaviour.value, after.behaviour.value
+    if old is None or new is None:
+        return Blame()
+    if question := question_of(problem, before):
+        exchange = (after.answers.value or {}).get(question.id)
+        status = exchange.answer.final if exchange else 0
+        return _blame_for_answer(problem, question, status, before, (old, new))
+    errors = new_errors(old, new, problem.owner)
+    if problem.kind == "errors" and problem.part == "behaviour":
+        return Blame(line=_best(e for key, e in errors.items() if problem.subject.endswith(key)))
+    names = {digest(generalise(need[5:])) for need in problem.needs if need.startswith("path ")}
+    names |= {digest(need.partition("/")[0]) for need in (*problem.needs, problem.port)}
+    line = _best(error for error in errors.values() if names.intersection(error.mentions))
+    if problem.part in ("behaviour", "directories", "databases"):
+        own = [error for error in errors.values() if not error.is_of_client]
+        # A network error that does not name the lost item is about something else.
+        fitting = (e for e in own if e.category != "network" or problem.kind == "connections")
+        line = line or _best(error for error in fitting if error.is_severe or error.category)
+    return Blame(line=line)
+
+
+def _blame_for_answer(
+    problem: Problem,
+    question: Question,
+    status: int,
+    before: HostState,
+    reads: tuple[Behaviour, Behaviour],
+) -> Blame:
+    old, new = reads
+
+    def provoked(owner: str) -> list[LoggedError]:
+        """Return the new errors that came with the latest requests."""
+        start, end = new.requests[-1] if new.requests else (0, 0)
+        errors = new_errors(old, new, owner).values()
+        return [error for error in errors if start - 1 <= error.times[-1] <= end + 1]
+
+    backends = tuple(backends_of(problem, before)[:1]) if status >= 500 else ()
+    serving = backends[0] if backends else problem.owner
+    # A connection for a single request is never seen, but a database logs that it refused one.
+    databases = [server.owner for server in (before.databases.value or {}).values()]
+    for owner in (*peers_of(serving, before), *databases) if status in (500, 503) else ():
+        if line := _best(error for error in provoked(owner) if _REJECTION.search(error.line)):
+            return Blame((*backends, owner), line)
+    if backends and (line := _best(provoked(serving))):
+        return Blame(backends, line)
+    errors = provoked(problem.owner)
+    if question.upstreams or question.roots or question.name:
+        targets = [*question.upstreams, *question.roots, question.name]
+        targets += [f":{need.partition('/')[0]}" for need in problem.needs]
+        errors = [e for e in errors if any(target and target in e.line for target in targets)]
+    else:
+        errors = errors or [
+            e
+            for e in new_errors(old, new, serving).values()
+            if e.is_severe and not e.is_of_client and e.category != "network"
+        ]
+    return Blame(backends if not errors else (), _best(errors))
+
+
+def _best(errors: Iterable[LoggedError]) -> str:
+    """Return the most specific line of the first failure; later errors often follow from it."""
+    candidates = [*errors]
+    candidates = [error for error in candidates if error.is_severe] or candidates
+    first = (error for error in candidates if error.first_at < candidates[0].first_at + 0.5)
+    best = max(first, key=lambda error: (bool(error.category), len(error.line)), default=None)
+    return best.line if best else ""

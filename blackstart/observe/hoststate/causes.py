@@ -1,0 +1,148 @@
+"""Group the losses of a comparison by cause, so that one failure is reported once."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from blackstart.observe.hoststate.agent.mounts import is_below
+from blackstart.observe.hoststate.behaviour.blame import backends_of, peers_of, question_of
+from blackstart.observe.hoststate.changes import ANY_CONTAINER, Problem
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subjects.addresses import SECONDARY
+from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
+
+_CONTAINER_PARTS = ("containers", "podman")
+_OF_SERVICE = ("ports", "databases", "directories", "behaviour", "answers", "errors")
+"""The kinds of losses of a running service; each can explain those after it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """A loss that follows from no other, and the losses that follow from it."""
+
+    problem: Problem
+    consequences: tuple[Problem, ...] = ()
+
+
+def owner_of(problem: Problem) -> str:
+    """Return the unit, or ``container KEY``, whose log may explain a problem."""
+    if problem.part in _CONTAINER_PARTS:
+        return f"container {problem.subject}"
+    return problem.subject if problem.part == "units" else problem.owner
+
+
+def group_by_cause(problems: Sequence[Problem], before: HostState) -> list[Cause]:
+    """Return the causes among these problems, in their order, each with its consequences."""
+    distinct = list({it.key: it for it in reversed(problems)}.values())[::-1]
+    providers: dict[str, Problem] = {}
+    for problem in distinct:
+        for name in _provides(problem):
+            providers.setdefault(name, problem)
+
+    def root_of(problem: Problem) -> Problem:
+        chain = [problem]
+        while True:
+            needed = (providers.get(name) for name in _needs(chain[-1], before, distinct))
+            parent = next((it for it in needed if it is not None and it is not chain[-1]), None)
+            if parent is None:
+                return chain[-1]
+            if parent in chain:  # two units that require each other
+                return min(chain[chain.index(parent) :], key=distinct.index)
+            chain.append(parent)
+
+    groups: dict[str, list[Problem]] = {}
+    for problem in distinct:
+        groups.setdefault(root_of(problem).key, []).append(problem)
+    return [
+        Cause(it, tuple(other for other in groups[it.key] if other is not it))
+        for it in distinct
+        if it.key in groups
+    ]
+
+
+def _provides(problem: Problem) -> Iterator[str]:
+    """Yield the names under which other problems can refer to this one."""
+    yield problem.key
+    if problem.part in ("units", "user_units", "killed", *_CONTAINER_PARTS) and owner_of(problem):
+        yield owner_of(problem)
+    if problem.part in _CONTAINER_PARTS:
+        yield ANY_CONTAINER
+    if problem.part == "units" and (instance := re.search(r"@(.+)\.service", problem.subject)):
+        yield f"interface {instance[1]}"
+    if problem.part == "addresses" and problem.kind != SECONDARY:
+        yield f"interface {problem.subject.partition('/')[0]}"
+    if problem.part in ("ports", "firewall") and problem.port:
+        yield problem.port if problem.part == "ports" else f"filter {problem.port}"
+    if problem.part in _OF_SERVICE and problem.owner:
+        yield f"{_aspect(problem)} of {problem.owner}"
+    if _is_setup(problem):
+        yield f"setup of {problem.owner}"
+    if problem.part == "answers":
+        yield _symptom(problem)
+
+
+def _aspect(problem: Problem) -> str:
+    """Return a problem's part. Logged errors have their own, because they follow from any other."""
+    return "errors" if (problem.part, problem.kind) == ("behaviour", "errors") else problem.part
+
+
+def _is_setup(problem: Problem) -> bool:
+    """Return whether a service was started in a way that can explain its other losses."""
+    return problem.part == "behaviour" and problem.kind in ("mounts", "groups", "users")
+
+
+def _losses_of(owners: Sequence[str]) -> Iterator[str]:
+    for owner in owners:
+        yield owner
+        yield from (f"{part} of {owner}" for part in _OF_SERVICE)
+
+
+def _symptom(problem: Problem) -> str:
+    """Name an answer's failure, so that a server's sites with the same one share a finding."""
+    return f"{problem.owner} answers {problem.after} for {problem.needs}"
+
+
+def _needs(problem: Problem, before: HostState, others: Sequence[Problem]) -> Iterator[str]:
+    """Yield the names of what would explain a problem, the most direct first."""
+    part, owner = problem.part, problem.owner
+    yield from (other.key for other in others if other.explains and problem.matches(other.explains))
+    if part == "units":
+        units = before.units.value.units if before.units.value else {}
+        yield from units[problem.subject].requires if problem.subject in units else ()
+        if problem.looping or problem.after == "failed":
+            yield from peers_of(problem.subject, before)
+    elif part == "containers":
+        yield "docker.service"
+    elif part == "addresses" and problem.subject.startswith("docker0/"):
+        yield "docker.service"
+    elif part != "user_units" and owner:
+        yield owner
+    for need in problem.needs:
+        mounts = (it for it in others if it.part == "mounts" and it.subject != "/")
+        holding = [it.key for it in mounts if is_below(need.removeprefix("path "), it.subject)]
+        yield from holding if need.startswith("path ") else (need,)
+    if part in _OF_SERVICE:
+        yield f"setup of {owner}"
+        yield from _needs_of_service(problem, before)
+
+
+def _needs_of_service(problem: Problem, before: HostState) -> Iterator[str]:
+    """Yield the other losses of the same service, or of one behind it, that explain a problem."""
+    part, owner = problem.part, problem.owner
+    if part == "answers":
+        inside = problem.key.replace(FROM_OUTSIDE, "")
+        yield from (problem.port, f"filter {problem.port}", inside)
+        yield from (f"{it} of {owner}" for it in ("databases", "directories"))
+        yield from _losses_of(backends_of(problem, before))
+        question = question_of(problem, before)
+        if question is not None and not question.upstreams:
+            yield from peers_of(owner, before)
+            yield f"behaviour of {owner}"
+        yield _symptom(problem)
+    elif part == "behaviour" and not _is_setup(problem):
+        earlier = _OF_SERVICE[: _OF_SERVICE.index(_aspect(problem)) + 1]
+        yield from (f"{other} of {owner}" for other in earlier)
+    elif part in ("ports", "databases", "directories"):
+        yield from (f"{it} of {owner}" for it in ("ports", "databases")[: 1 + (part != "ports")])

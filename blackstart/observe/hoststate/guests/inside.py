@@ -1,0 +1,156 @@
+"""Compare the inside of a guest like a host, and add the result to that of its hypervisor."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from blackstart.model.address_map import Role
+from blackstart.model.observed import Observed
+from blackstart.observe.hoststate.causes import group_by_cause, owner_of
+from blackstart.observe.hoststate.changes import Problem, StateChanges
+from blackstart.observe.hoststate.comparison import Rules
+from blackstart.observe.hoststate.guests import commands
+from blackstart.observe.hoststate.guests.pair import PART, GuestPair
+from blackstart.observe.hoststate.logs import explain
+from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE, HostState
+
+Compare = Callable[[HostState, HostState, Rules], StateChanges]
+START_S = 60
+"""For how long a guest counts as starting, if no systemd in it can tell."""
+_SYMPTOMS = ("ports", "answers")
+"""These consequences always follow the text of their cause, which has named the guest."""
+_EXPLANATORY = ("edited", "edit_times", "killed", "programs")
+
+
+def compare_inside(pair: GuestPair, compare: Compare) -> None:
+    """Record what a running guest has lost, and one line for all that was not compared."""
+    comparison, old, new = pair.comparison, pair.old, pair.new
+    if new.has_reader:
+        return
+    before = comparison.before.guest_states.get(old.key)
+    after = comparison.after.guest_states.get(old.key)
+    if before is not None and after is not None:
+        _forward(pair, before, compare(_without_agent_gaps(before), after, comparison.rules))
+        if not before.addresses.known:
+            _compare_addresses(pair)
+        return
+    _compare_addresses(pair)
+    _compare_ports(pair)
+    if before is not None and new.read_failed:
+        text = f"could be entered before, but not now: {new.not_entered}"
+        comparison.unread.append(pair.problem(text, "inside"))
+    elif (error := _earlier_error(pair)) and pair.has_restarted:
+        text = f"could not be read before: {error}"
+        comparison.unread.append(pair.problem(text, "inside", final=True))
+    else:
+        reason = old.not_entered or new.not_entered or "the earlier state does not have it"
+        pair.add_gap("the inside", reason)
+
+
+def _earlier_error(pair: GuestPair) -> str:
+    """Return the error that kept a guest's inside out of the earlier state."""
+    before = pair.comparison.before
+    if pair.old.manager:
+        return pair.old.not_entered if pair.old.read_failed else ""
+    errors = before.hypervisor.value.errors if before.hypervisor.value else {}
+    return before.unread.get("hypervisor") or errors.get(pair.new.manager, "")
+
+
+def _agent_gap(state: HostState) -> str:
+    """Return why a guest cannot run the agent, such as a missing Python."""
+    error = state.answers.error or ""
+    return error if error.startswith(UNAVAILABLE) and error != NOT_READ else ""
+
+
+def _without_agent_gaps(state: HostState) -> HostState:
+    """Omit the parts that need the agent, so that they are listed as one gap."""
+    error, omitted = _agent_gap(state), HostState().answers
+    parts = (name for name, part in state if isinstance(part, Observed) and part.error == error)
+    return state.model_copy(update=dict.fromkeys(parts, omitted))
+
+
+def _forward(pair: GuestPair, before: HostState, changes: StateChanges) -> None:
+    comparison, prefix = pair.comparison, f"{PART}/{pair.name}/"
+    is_starting = not before.units.known and pair.is_younger_than(START_S)
+    for cause in group_by_cause((*changes.lost, *changes.pending), before):
+        root = cause.problem
+        is_pending = is_starting or root in changes.pending
+        text = explain(root, pair.new.logs.get(owner_of(root), ()), before)
+        pair.add_missing(_qualify(pair, root, text), is_pending=is_pending)
+        for problem in cause.consequences:
+            qualified = _qualify(pair, problem, needs=(prefix + root.key,))
+            if problem.part in _SYMPTOMS:
+                qualified = qualified.model_copy(update={"text": problem.text})
+            pair.add_missing(qualified, is_pending=is_starting or problem in changes.pending)
+    comparison.warnings += [_qualify(pair, problem) for problem in changes.warnings]
+    gaps = [*changes.uncompared]
+    if error := _agent_gap(before):
+        gaps.append(f"answers, data and jobs: {error.removeprefix(UNAVAILABLE)}")
+    for problem in changes.unread:
+        if problem.part in _EXPLANATORY:
+            continue
+        # An appliance may lack the usual programs, so what it never provided is only listed.
+        if problem.final and (not problem.subject or problem.part == "unread"):
+            gaps.append(problem.text)
+        else:
+            comparison.unread.append(_qualify(pair, problem))
+    if gaps:
+        pair.add_gap("parts", f"{'; '.join(gaps)} (compared: {changes.describe_compared})")
+    comparison.counts.update(changes.compared)
+    comparison.ages.update({prefix + key: age_s for key, age_s in changes.ages.items()})
+
+
+def _qualify(
+    pair: GuestPair, problem: Problem, text: str = "", needs: tuple[str, ...] = ()
+) -> Problem:
+    """Return a guest's problem as its hypervisor reports it."""
+    return problem.model_copy(
+        update={
+            **pair.identify(problem.key),
+            "text": f"in {pair.label}, {text or problem.text}",
+            "fix": commands.on_its_node(pair.new, commands.run_inside(pair.new, problem.fix)),
+            "inner": problem,
+            "needs": needs,
+            "owner": "",
+            "port": "",
+        }
+    )
+
+
+def _compare_addresses(pair: GuestPair) -> None:
+    """Compare the addresses that the hypervisor sees. Of a machine, it may see only some."""
+    old, new = pair.old.activity.addresses, pair.new.activity.addresses
+    if old is None or new is None:
+        return
+    for address in sorted({*old} - {*new} - pair.comparison.rules.floating):
+        role = _role_of(address, pair.comparison.before)
+        problem = pair.problem(
+            f"no longer has the address {address}"
+            + (f", the host's {role}" if role else "")
+            + (f"; it has {', '.join(new)}" if new else ""),
+            f"addresses/{address}",
+            fix="give it a static address or a DHCP reservation",
+            before=address,
+        )
+        if pair.new.is_vm and {*old} & {*new} and not role:
+            pair.comparison.warnings.append(problem)
+        else:
+            pair.add_due(problem, START_S)
+
+
+def _role_of(address: str, host: HostState) -> Role | None:
+    if f"default via {address}" in (host.routes.value or ()):
+        return Role.GATEWAY
+    return Role.RESOLVER if address in (host.name_servers.value or ()) else None
+
+
+def _compare_ports(pair: GuestPair) -> None:
+    """Compare the ports of a container that cannot be entered, such as one without a shell."""
+    old, new = pair.old.activity.ports, pair.new.activity.ports
+    if old is None or new is None:
+        return
+    pair.comparison.counts["port"] += len(old)
+    for port in sorted({*old} - {*new}):
+        text, fix = f"no longer listens on port {port}/tcp", commands.command(pair.new, "console")
+        problem = pair.problem(text, f"ports/{port}/tcp", fix=fix, before="listens")
+        pair.add_due(problem, START_S)

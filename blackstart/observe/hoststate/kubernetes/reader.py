@@ -1,0 +1,174 @@
+"""Run the probe on a node, and turn its report into work for the agent."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from ipaddress import ip_address, ip_interface
+from typing import Any
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.observe.hoststate.kubernetes.entry_points import (
+    POD_NETWORK,
+    EntryPoint,
+    Network,
+    find_entry_points,
+    unrequested_routes,
+)
+from blackstart.observe.hoststate.kubernetes.model import ENGINE, Kubernetes
+from blackstart.observe.hoststate.model import (
+    UNAVAILABLE,
+    Exchange,
+    HostState,
+    Question,
+    ServiceReply,
+)
+from blackstart.observe.hoststate.remote import Agent
+from blackstart.pace import paced
+
+PROBE = "blackstart.observe.hoststate.kubernetes.probe"
+API_S = paced(20.0)
+DELETED = "it does not exist any more"
+"""The error of a request to an entry point whose object is gone."""
+_SOURCE = "the Kubernetes API"
+Json = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class NodeReading:
+    """One read of a host's cluster; the default is that of a host which is not a node.
+
+    Attributes:
+        parts: What to add to the host's state.
+        request: What to add to the agent's request.
+        unsent: The earlier questions that have no address any more, each with that as its error.
+    """
+
+    parts: Json = field(default_factory=dict)
+    request: Json = field(default_factory=dict)
+    unsent: dict[str, Exchange] = field(default_factory=dict)
+
+
+@dataclass
+class NodeReader:
+    """Reads the cluster of one host."""
+
+    _probe: Agent = field(default_factory=lambda: Agent(PROBE))
+
+    def read(
+        self, runner: CommandRunner, host: str, state: HostState, earlier: list[Question] | None
+    ) -> NodeReading:
+        """Read the cluster. ``earlier`` are the baseline's questions, if this read has one."""
+        report = self._probe.run(runner, host, {"timeout_s": API_S, "risks": earlier is None})
+        if not report:
+            return NodeReading()
+        if isinstance(report, dict) and "cluster" in report:
+            return describe_node(report, state, earlier)
+        if isinstance(report, dict):
+            report = report.get("failed") or UNAVAILABLE + report["unavailable"]
+        # Clients need no API server, so the published addresses still get their requests.
+        entries = [_repeat(question) for question in earlier or () if question.is_published]
+        return NodeReading({"workloads": unknown_fact(_SOURCE, report)}, {"entry_points": entries})
+
+
+def describe_node(report: Json, state: HostState, earlier: list[Question] | None) -> NodeReading:
+    """Build the reading from the probe's report."""
+    cluster = Kubernetes(**report["cluster"])
+    network = Network(**report["network"])
+    entries = find_entry_points(cluster, network)
+    unsent: dict[str, Exchange] = {}
+    if earlier is None:
+        requests = [
+            _first_request(entry, state)
+            for entry in entries.values()
+            if entry.is_wanted and entry.addresses
+        ]
+    else:
+        requests = []
+        for question in (question for question in earlier if question.is_entry_point):
+            followed = _follow(question, entries.get(question.endpoint), cluster)
+            if isinstance(followed, ServiceReply):
+                unsent[question.id] = Exchange(question=question, answer=followed)
+            else:
+                update = {"exposed_on": _lan_of(followed.address, state)}
+                requests.append(_repeat(followed.model_copy(update=update)))
+    parts = {
+        "kubernetes": Observed[Kubernetes](source=_SOURCE, value=cluster),
+        "workloads": Observed(source=_SOURCE, value=cluster.counts),
+    }
+    request: Json = {"pods": _containers(cluster, network), "entry_points": requests}
+    if earlier is None:
+        request["unrequested_routes"] = unrequested_routes(network, entries)
+    return NodeReading(parts, request, unsent)
+
+
+def _first_request(entry: EntryPoint, state: HostState) -> Json:
+    shared = {
+        "is_entry_point": True,
+        "is_published": entry.is_published,
+        "via": entry.via,
+        "exposed_on": _lan_of(entry.addresses[0], state),
+    }
+    return {
+        "endpoint": entry.name,
+        "owner": entry.owner,
+        "address": entry.addresses[0],
+        "port": entry.port,
+        "target": entry.target,
+        "shared": shared,
+        "questions": [{"upstreams": entry.upstreams, **own} for own in entry.questions],
+        "upstreams": entry.upstreams,
+    }
+
+
+def _repeat(question: Question) -> Json:
+    place = question.model_dump(include={"endpoint", "owner", "address", "port"})
+    return {**place, "target": "", "shared": {}, "questions": [question.model_dump()]}
+
+
+def _follow(
+    question: Question, entry: EntryPoint | None, cluster: Kubernetes
+) -> Question | ServiceReply:
+    """Return an earlier question with its present address, or the answer if it has none."""
+    if entry is None:
+        no_target = ServiceReply(skipped="that node has no ready pod with a known port")
+        return (
+            no_target if question.endpoint.startswith(POD_NETWORK) else ServiceReply(error=DELETED)
+        )
+    if question.is_published and entry.port != question.port:
+        return ServiceReply(error=f"its port has changed to {entry.port}")
+    of_nodes = {address for node in cluster.nodes.values() for address in node.addresses}
+    if question.address in entry.addresses or (
+        question.address in of_nodes and not entry.addresses
+    ):
+        return question.model_copy(update={"port": entry.port})
+    if not entry.addresses:
+        return ServiceReply(error="it has no address")
+    if question.is_published and of_nodes.isdisjoint((question.address, entry.addresses[0])):
+        return ServiceReply(error=f"its address has changed to {entry.addresses[0]}")
+    return question.model_copy(update={"address": entry.addresses[0], "port": entry.port})
+
+
+def _lan_of(address: str, state: HostState) -> str:
+    """Return the network of the host's uplink that has an address, or nothing."""
+    interfaces = map(ip_interface, state.addresses.value or ())
+    networks = (own.network for own in interfaces if str(own.ip) in state.uplink_addresses)
+    return next((str(network) for network in networks if ip_address(address) in network), "")
+
+
+def _containers(cluster: Kubernetes, network: Network) -> Json:
+    """Describe this node's containers for the agent. The oldest replica stands for the others."""
+    aliases: dict[str, list[str]] = {}
+    for service in network.services.values():
+        for uid in service.pods if service.cluster_address else ():
+            aliases.setdefault(uid, []).append(service.cluster_address)
+    containers: Json = {}
+    pods = sorted((pod for _, pod in cluster.local_pods()), key=lambda pod: not pod.is_ready)
+    for pod in pods:
+        own = [] if pod.host_network else [*filter(None, [pod.address])]
+        for key, container in pod.containers.items():
+            fields = container.model_dump(include={"id", "image", "logs", "volumes", "disposable"})
+            first = {**fields, "engine": ENGINE, "name": key, "addresses": {}}
+            addresses = containers.setdefault(key, first)["addresses"]
+            addresses |= dict.fromkeys((*own, *aliases.get(pod.uid, ())), "")
+    return containers

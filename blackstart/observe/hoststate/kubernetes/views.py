@@ -1,0 +1,58 @@
+"""Combine the views that a site's hosts have of their clusters."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+
+from blackstart.model.inventory import Inventory
+from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.kubernetes.model import Kubernetes
+from blackstart.observe.hoststate.model import HostState
+
+_CLUSTER_WIDE = re.compile(r"/(workloads/.+|answers/the (Ingress|HTTPRoute|LoadBalancer) .+)")
+
+
+def cluster_wide_item(path: str) -> str:
+    """Return the end of a loss's path if several nodes of a cluster see that loss, else nothing."""
+    match = _CLUSTER_WIDE.search(path)
+    return match[1] if match else ""
+
+
+def with_guests(state: HostState) -> list[HostState]:
+    """Return a host's state, and those of the guests that were read with it."""
+    return [state, *state.guest_states.values()]
+
+
+def clusters_in(*states: HostState) -> list[Kubernetes]:
+    """Return the cluster as each Kubernetes node among these hosts and their guests sees it."""
+    views = (own.kubernetes.value for state in states for own in with_guests(state))
+    return [view for view in views if view is not None]
+
+
+def describe_unread_pods(inventory: Inventory, states: Mapping[str, HostState]) -> Iterator[str]:
+    """Yield a line if the inventory declares k3s, and only its API was read."""
+    has_counts = any(own.workloads.value for state in states.values() for own in with_guests(state))
+    if inventory.k3s is not None and states and not has_counts:
+        yield (
+            "k3s: only its nodes are compared; its pods, Ingresses and volumes need a login as "
+            "root on a server, or on that server's hypervisor"
+        )
+
+
+def describe_single_replicas(
+    states: Mapping[str, HostState], down: Collection[str]
+) -> Iterator[str]:
+    """Yield a line for each cluster of several nodes that has workloads only on these hosts."""
+    stopping = {view.node for host in down if host in states for view in clusters_in(states[host])}
+    servers = {view.id: view for view in clusters_in(*states.values()) if view.is_server}
+    for cluster in (view for view in servers.values() if view.nodes.keys() - stopping):
+        names = [
+            key.rpartition("/")[2]
+            for key, workload in cluster.workloads.items()
+            if workload.ready_pods and not workload.is_job
+            if key.split("/")[1] not in ("daemonset", "staticpod")
+            if all(pod.node in stopping for pod in workload.ready_pods)
+        ]
+        if names:
+            yield f"Kubernetes has no replica on another node of: {join_first_names(names)}"

@@ -1,0 +1,73 @@
+"""Add the addresses in hosts' states to the site's address map.
+
+An earlier state still has the address of a guest that is down now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from blackstart.model.address_map import (
+    AddressEntry,
+    AddressMap,
+    Source,
+    address_map,
+    interface_entries,
+)
+from blackstart.model.census import to_label
+from blackstart.model.guest_ids import find_declared_guest
+from blackstart.model.inventory import Inventory
+from blackstart.model.site_network import GuestNics, SiteNetwork
+from blackstart.observe.hoststate.behaviour.peers import observed_peers
+from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.model import HostState
+
+
+def site_map(inventory: Inventory, states: Mapping[str, HostState]) -> AddressMap:
+    """Return the address map with the addresses of these hosts and their guests."""
+    entries: list[AddressEntry] = []
+    nodes = {}
+    for host, state in states.items():
+        entries += _own_entries(host, state)
+        for key, guest in state.hypervisor.value.guests.items() if state.hypervisor.value else ():
+            if guest.is_temporary or guest.has_login:
+                continue
+            name = guest_name(inventory, host, guest)
+            nodes[name] = guest.node or host
+            addresses = guest.activity.addresses or ()
+            entries += (AddressEntry(address, name, Source.NEIGHBOUR) for address in addresses)
+            if key in state.guest_states:
+                entries += _own_entries(name, state.guest_states[key])
+    return address_map(inventory).extended(entries, nodes)
+
+
+def completed_network(inventory: Inventory, states: Mapping[str, HostState]) -> SiteNetwork:
+    """Add to the census the guests' addresses that it missed, as it does while a guest is down."""
+    known, network = address_map(inventory), inventory.observed_network
+    guests = dict(network.guests)
+    for address, name in site_map(inventory, states).machines_by_address().items():
+        is_known = known.owners(address) or known.is_foreign_neighbour(address)
+        if name in inventory.guests and not is_known:
+            nics = guests.get(name, GuestNics())
+            guests[name] = nics.model_copy(update={"answered": (*nics.answered, address)})
+    return network.model_copy(update={"guests": guests})
+
+
+def site_peers(inventory: Inventory, states: Mapping[str, HostState]) -> dict[str, str]:
+    """Return the value for ``Rules.peers``: the site's machines and services by address."""
+    return site_map(inventory, states).machines_by_address() | observed_peers(states)
+
+
+def guest_name(inventory: Inventory, host: str, guest: Guest) -> str:
+    """Return the name that a host's guest has in the address map."""
+    ids = (int(guest.id),) if guest.manager == "proxmox" else (guest.id, guest.uuid)
+    declared = find_declared_guest(inventory, host, *ids) if host in inventory.nodes else None
+    undeclared = (
+        name for name, nics in inventory.observed_network.guests.items() if nics.vmid in ids
+    )
+    return declared or next(undeclared, to_label(guest.name or guest.id))
+
+
+def _own_entries(machine: str, state: HostState) -> Iterator[AddressEntry]:
+    addresses = state.addresses.value or {}
+    return interface_entries(machine, {address: nic.name for address, nic in addresses.items()})

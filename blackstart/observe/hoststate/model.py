@@ -1,0 +1,642 @@
+"""The records of a host's state. They hold names, counts and digests, never content or secrets."""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+from typing import Any
+
+from pydantic import Field
+
+from blackstart.model.cluster import HostClusters, View
+from blackstart.model.observed import Observed, Record
+from blackstart.observe.hoststate.behaviour.model import Behaviour
+from blackstart.observe.hoststate.clients.model import Clients
+from blackstart.observe.hoststate.guests.model import Hypervisor
+from blackstart.observe.hoststate.kubernetes.model import Kubernetes
+
+NO_SYSTEMD = "does not run systemd"
+"""The marker in the error of ``units`` on such a system; saved states contain it."""
+YOUNG_S = 30
+"""A unit or container that restarted less than this long ago may be about to crash again."""
+LOOP = 5
+"""The number of restarts that counts as a loop; a service waiting for another often needs a few."""
+LONGEST_BOOT_S = 900
+RANDOM_PORTS = 32768
+DIGEST_DIGITS = 12
+UNAVAILABLE = "not available: "
+NOT_READ = f"{UNAVAILABLE}not read"
+"""These two tags store the ``ErrorKind`` of a part. They belong to the file format."""
+
+
+class ErrorKind(Enum):
+    """Why a part has no value. A host cannot provide an ``UNAVAILABLE`` part in any read."""
+
+    FAILED = auto()
+    UNAVAILABLE = auto()
+    NOT_READ = auto()
+
+
+def error_kind(part: Observed[Any]) -> ErrorKind | None:
+    """Return the kind of a part's error, or ``None`` if it has none."""
+    if not part.error:
+        return None
+    if part.error == NOT_READ:
+        return ErrorKind.NOT_READ
+    return ErrorKind.UNAVAILABLE if part.error.startswith(UNAVAILABLE) else ErrorKind.FAILED
+
+
+def error_reason(part: Observed[Any]) -> str:
+    """Return a part's error for display, without the tag of its kind."""
+    return (part.error or "").removeprefix(UNAVAILABLE)
+
+
+class System(Record):
+    """The kernel and OS release of a system.
+
+    ``kernel`` is running and ``kernels`` are installed. A ``container`` uses its host's kernel.
+    """
+
+    kernel: str
+    boot_id: str
+    release: str = ""
+    hostname: str = ""
+    container: bool = False
+    kernels: tuple[str, ...] = ()
+    wants_reboot: bool = False
+
+
+class Packages(Record):
+    """Installed package versions by name; ``unfinished`` ones are unpacked or half configured."""
+
+    versions: dict[str, str]
+    unfinished: tuple[str, ...] = ()
+
+
+class Module(Record):
+    """A loaded kernel module.
+
+    A ``foreign`` module was built out of tree (DKMS). A ``helper`` is a dependency of other
+    modules; new kernels often rename or merge those.
+    """
+
+    foreign: bool = False
+    helper: bool = False
+
+
+class Modules(Record):
+    """The modules of the running kernel.
+
+    ``wanted`` are listed in modules-load.d(5), and ``available`` could be loaded (``None`` if
+    unknown). ``devices`` maps each device's modalias to its driver.
+    """
+
+    loaded: dict[str, Module] = Field(default_factory=dict)
+    wanted: tuple[str, ...] = ()
+    built_in: tuple[str, ...] = ()
+    available: tuple[str, ...] | None = None
+    devices: dict[str, str] = Field(default_factory=dict)
+
+
+class Unit(Record):
+    """A systemd unit, as ``systemctl show`` reports it.
+
+    ``file`` is its ``UnitFileState``, and ``age_s`` the time since it last became active. A
+    ``skipped`` unit has a condition that was not met. A socket ``listens`` at an address or path.
+    A ``local`` unit has its file in /etc, so no package provides it. A timer that ``never_fires``
+    has no calendar, has not fired in this boot, and is not scheduled to. ``ended_s`` is the time
+    since it last stopped, if it has run in this boot, and a ``queued`` unit has a pending job.
+    A failed unit has a ``result``, and ``attempt_s`` is the time since its last start began.
+    A waiting timer fires in ``next_s``. ``quadlet`` is the file from which Podman generates it.
+    """
+
+    active: str
+    sub: str
+    file: str = ""
+    type: str = ""
+    aliases: tuple[str, ...] = ()
+    triggers: tuple[str, ...] = ()
+    wanted_by: tuple[str, ...] = ()
+    requires: tuple[str, ...] = ()
+    listens: str = ""
+    restarts: int = 0
+    age_s: int | None = None
+    skipped: bool = False
+    local: bool = False
+    is_invalid: bool = False
+    never_fires: bool = False
+    ended_s: int | None = None
+    queued: bool = False
+    result: str = ""
+    attempt_s: int | None = None
+    next_s: int | None = None
+    quadlet: str = ""
+
+    @property
+    def is_up(self) -> bool:
+        """Return whether the unit is active."""
+        return self.active in ("active", "reloading", "refreshing")
+
+
+class Units(Record):
+    """The state of systemd and its units.
+
+    ``state`` is the output of ``systemctl is-system-running``, and ``started`` distinguishes boots.
+    ``units`` are the loaded units, and ``installed`` the names of all unit files. The conditions of
+    some cannot hold again: they run in the ``first_boot_only``, or are ``stamped`` by a file.
+    ``packages`` has the Debian package of each unit's file.
+    """
+
+    state: str
+    started: str = ""
+    age_s: int = 0
+    units: dict[str, Unit]
+    installed: tuple[str, ...] = ()
+    first_boot_only: tuple[str, ...] = ()
+    stamped: tuple[str, ...] = ()
+    packages: dict[str, str] = {}
+
+    @property
+    def triggers(self) -> dict[str, str]:
+        """Map each on-demand unit to the active socket, timer or path that starts it."""
+        return {it: name for name, unit in self.units.items() if unit.is_up for it in unit.triggers}
+
+    @property
+    def triggered(self) -> dict[str, str]:
+        """Map each active socket, timer and path unit to the service that it starts."""
+        found = {}
+        for name, unit in self.units.items():
+            stem, _, kind = name.rpartition(".")
+            services = [it for it in unit.triggers if it.endswith(".service")]
+            if kind == "socket" and "@" not in stem and all("@" in it for it in services):
+                services = [f"{stem}@0.service"]  # Accept=yes starts an instance per connection
+            if unit.is_up and services:
+                found[name] = services[0]
+        return found
+
+    def is_installed(self, name: str) -> bool:
+        """Return whether a unit is loaded, or has a file or a template."""
+        return name in self.units or re.sub(r"@.*\.", "@.", name) in self.installed
+
+    @property
+    def booting(self) -> bool:
+        """Return whether the system is still booting."""
+        return self.state in ("initializing", "starting")
+
+
+class Listener(Record):
+    """A listening port. ``loopback`` means loopback only; an unknown ``program`` or ``unit`` is
+    empty.
+    """
+
+    loopback: bool = False
+    program: str = ""
+    unit: str = ""
+    addresses: tuple[str, ...] = ()
+
+
+class Ports(Record):
+    """The listeners by port (``53/udp``), and the start of the kernel's ephemeral port range."""
+
+    listeners: dict[str, Listener]
+    random_from: int = RANDOM_PORTS
+
+
+class Container(Record):
+    """A Docker container; a ``temporary`` one is a command that runs in the foreground.
+
+    ``ended_s`` is the time since it stopped. ``first_check_s`` is the interval of a health check
+    that has not run yet. ``has_start_error`` is whether Docker failed to start it, if known.
+    """
+
+    name: str
+    image: str
+    image_id: str
+    status: str
+    health: str = ""
+    restarts: int = 0
+    age_s: int | None = None
+    temporary: bool = False
+    restart: str = ""
+    id: str = ""
+    ended_s: int | None = None
+    first_check_s: int = 0
+    has_start_error: bool | None = None
+
+
+class EngineContainer(Record):
+    """A running container.
+
+    Attributes:
+        published: The host's addresses and ports for each of its own ports.
+        peers: The addresses on its own networks that its environment or command names.
+        one_off: Whether it looks like a job: it publishes nothing, and is not meant to be kept.
+        on_demand: Whether a proxy starts it for a request, and stops it when it is idle.
+        health: The status of a Podman container's health check, if it has one.
+        user: The user who runs a rootless Podman container.
+        restart: Its restart policy, or ``remove`` if it is removed when it stops.
+        compose_edit: The command that gives it a restart policy in its Compose file.
+        id: The start of its id.
+    """
+
+    engine: str
+    name: str
+    image: str
+    published: dict[str, tuple[tuple[str, int], ...]] = {}
+    addresses: tuple[str, ...] = ()
+    peers: tuple[str, ...] = ()
+    one_off: bool = False
+    on_demand: bool = False
+    health: str = ""
+    user: str = ""
+    restart: str = ""
+    compose_edit: str = ""
+    id: str = ""
+
+
+class Interface(Record):
+    """The interface of an address. ``kind`` is empty for a NIC; a ``dynamic`` address is leased."""
+
+    name: str
+    kind: str = ""
+    dynamic: bool = False
+
+
+class Ext4Errors(Record):
+    """The errors that ext4 has recorded since its last check.
+
+    Attributes:
+        first_at: The Unix time of the first one.
+        stop_writes: Whether the latest one, or any under this mount's options, stops all writes.
+        since_mount: Whether the latest one occurred in this mount, if that is known.
+    """
+
+    count: int = 0
+    first_at: int = 0
+    stop_writes: bool = False
+    since_mount: bool | None = None
+
+
+class Mount(Record):
+    """A mounted file system.
+
+    Attributes:
+        identity: Names its source across boots, if that is possible.
+        options: The options with which it can be mounted again, if no file has them.
+        server: The address of its NFS or SMB server.
+        device: The kernel's name of its block device.
+        backing_file: The image behind a loop device, in which it begins at ``backing_offset``.
+        failure: Why the kernel refuses writes to it; ``failed_at`` is a Unix time.
+        lost_lock_at: The timestamp of the kernel's latest message about a lost NFS lock.
+        unchecked: Why the kernel's state of it could not be read.
+    """
+
+    source: str
+    type: str
+    writable: bool = True
+    identity: str = ""
+    options: tuple[str, ...] = ()
+    server: str = ""
+    device: str = ""
+    backing_file: str = ""
+    backing_offset: int = 0
+    failure: str = ""
+    failed_at: float | None = None
+    errors: Ext4Errors | None = None
+    lost_lock_at: float = 0
+    unchecked: str = ""
+
+
+class NetworkMount(Record):
+    """The ``error`` of a request to a network mount, and the number of files beneath it."""
+
+    error: str = ""
+    hidden_files: int | None = None
+
+
+class Firewall(Record):
+    """The packet filter, without ban lists, counters and comments.
+
+    Attributes:
+        chains: The owner's rules by chain, as text.
+        nat_of: The programs, such as Docker, that have added NAT rules of their own.
+        nft: The rules in the JSON of nft(8), for evaluation.
+        iptables: The filter table of iptables-save(8), by IP version, for evaluation.
+        ipsets: The members of each short IP set whose members do not expire.
+    """
+
+    chains: dict[str, tuple[str, ...]] = {}
+    nat_of: tuple[str, ...] = ()
+    nft: str = ""
+    iptables: dict[int, tuple[str, ...]] = {}
+    ipsets: dict[str, tuple[str, ...]] = {}
+
+
+class Question(Record):
+    """A read-only request to an identified listener.
+
+    Attributes:
+        endpoint: The listener: ``80/tcp``, or ``container web 80/tcp``.
+        owner: Its unit, or ``container KEY``.
+        listens_on: The host's addresses at which it listens.
+        name: The virtual host, or the DNS name.
+        path: The HTTP path, or the type of the DNS record.
+        fields: The fields of an application's status page to record.
+        upstreams: Where the server passes the request.
+        roots: The directories from which the server answers it.
+        guarded: Whether the server has access rules for it.
+        rate_limited: Whether the server rejects it with 503 if it is repeated soon.
+        lan: Whether the host sends it to its own LAN address, rather than to the loopback.
+        lease_file: The file with the DHCP lease that provides the name until ``lease_end``.
+        side_address: The address at which the host sends it, as a client on a further network.
+        outside: Whether the harness sends it, rather than the host.
+        network: The LAN on which a container has its own address, which the host cannot reach.
+        is_entry_point: Whether ``endpoint`` names a way into a Kubernetes cluster, and no listener.
+            ``is_published`` and ``via`` are those of its ``EntryPoint``.
+        exposed_on: The host's LAN, if it has the entry point's address.
+    """
+
+    id: str
+    protocol: str
+    endpoint: str
+    owner: str
+    port: int
+    address: str = ""
+    listens_on: tuple[str, ...] = ()
+    container: bool = False
+    tls: bool = False
+    name: str = ""
+    path: str = ""
+    fields: tuple[str, ...] = ()
+    upstreams: tuple[str, ...] = ()
+    roots: tuple[str, ...] = ()
+    guarded: bool = False
+    rate_limited: bool = False
+    lan: bool = False
+    lease_file: str = ""
+    lease_end: int = 0
+    side_address: str = ""
+    outside: bool = False
+    network: str = ""
+    is_entry_point: bool = False
+    is_published: bool = False
+    via: str = ""
+    exposed_on: str = ""
+
+    @property
+    def host_port(self) -> str:
+        """Return the host's port with its transport, such as ``53/udp``."""
+        return f"{self.port}/{'udp' if self.protocol == 'dns' else 'tcp'}"
+
+
+class Certificate(Record):
+    """A server's certificate; ``valid`` means that it is within its period of validity."""
+
+    names: tuple[str, ...]
+    valid: bool
+    self_signed: bool
+
+
+class ServiceReply(Record):
+    """The reply to a ``Question``, or its ``error``, or why it was ``skipped``.
+
+    Attributes:
+        status: The first HTTP status; ``final`` is that after redirects within the site.
+        page: The kind of a page that stands in for an application, such as a set-up page.
+        digest: A digest of a page's title, or of the addresses in a DNS reply.
+        size: The bytes of a page, up to the limit of a read.
+        shows_error: Whether a page has the text of a program's error.
+        result: The reply in protocols other than HTTP.
+        refused: Whether a ban tool may count the request, so that it must not be repeated.
+    """
+
+    status: int = 0
+    final: int = 0
+    redirect: str = ""
+    page: str = ""
+    digest: str = ""
+    size: int = 0
+    shows_error: bool = False
+    values: dict[str, str] = {}
+    result: str = ""
+    certificate: Certificate | None = None
+    error: str = ""
+    skipped: str = ""
+    refused: bool = False
+
+
+class Exchange(Record):
+    """A question with its answer."""
+
+    question: Question
+    answer: ServiceReply
+
+
+class Database(Record):
+    """A database's tables, its ``filled`` ones and its bytes, or its keys that never expire.
+
+    ``rows`` is MySQL's estimate, which can be off by half.
+    """
+
+    tables: int = 0
+    filled: int = 0
+    size: int = 0
+    keys: int = 0
+    rows: int | None = None
+
+
+class DatabaseServer(Record):
+    """A database server with its data directory. A ``cache`` saves nothing."""
+
+    owner: str
+    engine: str
+    path: str = ""
+    databases: dict[str, Database] = {}
+    cache: bool = False
+    read_only: bool | None = None
+    refused: bool = False
+    skipped: str = ""
+    failed: str = ""
+
+
+class Directory(Record):
+    """What a service or container sees at a path that it uses.
+
+    Attributes:
+        role: How the owner names the path, such as ``volume /data`` or ``option --root``.
+        source: The host's path of a volume.
+        kind: ``directory``, ``file``, ``socket``, ``device`` or ``missing``.
+        detached: Whether the host has something else at ``source`` than the container sees.
+        uncounted: Why the files were not counted: ``scratch`` or ``denied``.
+        unreadable: How many of the files their permissions deny to the owner, if that is known.
+        complete: Whether the count ended within its limit.
+        sqlite: The bytes in use of each SQLite database.
+        sqlite_filled: How many of its tables have rows, if that could be read.
+        unused: Whether it was read only because an earlier state has it.
+    """
+
+    owner: str
+    role: str
+    path: str
+    source: str = ""
+    kind: str = ""
+    file_system: str = ""
+    is_remote: bool = False
+    writable: bool = True
+    detached: bool = False
+    uncounted: str = ""
+    files: int = 0
+    bytes: int = 0
+    empty: int = 0
+    unreadable: int | None = None
+    complete: bool = True
+    sqlite: dict[str, int] = {}
+    sqlite_filled: dict[str, int] = {}
+    unused: bool = False
+    error: str = ""
+    skipped: str = ""
+
+
+_NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
+
+
+class DaemonItem(Record):
+    """Something that the daemon of ``owner`` has in working order, such as a DNS zone.
+
+    A proxy's backend (``is_backend``) may run on another machine.
+    """
+
+    owner: str
+    is_backend: bool = False
+
+
+class DeferredJob(Record):
+    """The files that a job of a timer, socket, path unit or crontab needs.
+
+    ``unread`` ones are on a network mount or a sleeping disk. ``digest`` identifies the paths that
+    its commands name. ``obstacles`` has the fix for each other reason why the job cannot start; it
+    is ``None`` in a state that an earlier version stored.
+    """
+
+    present: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
+    unread: tuple[str, ...] = ()
+    obstacles: dict[str, str] | None = None
+    digest: str = ""
+
+
+class UnixSocket(Record):
+    """A listening Unix socket, with the users and groups besides root that may connect."""
+
+    owner: str
+    clients: tuple[str, ...] = ()
+
+
+class FailedCheck(Record):
+    """A check that predicted the loss of its ``items`` when a state was read."""
+
+    name: str
+    problem: str
+    fix: str = ""
+    items: tuple[str, ...] = ()
+
+
+class HostState(Record):
+    """One host at one moment, with one part for each subject in ``observe.hoststate.subjects``.
+
+    ``gaps`` has the reason for each item that is never read, and ``failures`` the error of each
+    that could not be read this time. ``varying`` lists the items that changed by themselves between
+    two reads, as ``PART/SUBJECT``; they are not compared. ``restarting`` lists the services that
+    kept restarting during the reads before this one. ``clusters`` is added from the views of all
+    members, and only to the state of a host that belongs to one. ``taken_at`` is the Unix time at
+    which the read began, and the ages of containers count back from ``containers_read_at``.
+    ``killed`` has the seconds for which the shutdown waited for each unit, or 0 if they are
+    unknown; earlier formats have only the names.
+    """
+
+    system: Observed[System] = _NOT_READ
+    packages: Observed[Packages] = _NOT_READ
+    modules: Observed[Modules] = _NOT_READ
+    units: Observed[Units] = _NOT_READ
+    ports: Observed[Ports] = _NOT_READ
+    containers: Observed[dict[str, Container]] = _NOT_READ
+    files: Observed[dict[str, str]] = _NOT_READ
+    user_units: Observed[dict[str, Units]] = _NOT_READ
+    podman: Observed[dict[str, str]] = _NOT_READ
+    engines: Observed[dict[str, EngineContainer]] = _NOT_READ
+    workloads: Observed[dict[str, tuple[int, int]]] = _NOT_READ
+    kubernetes: Observed[Kubernetes] = _NOT_READ
+    guests: Observed[tuple[str, ...]] = _NOT_READ
+    hypervisor: Observed[Hypervisor] = _NOT_READ
+    guest_states: dict[str, HostState] = {}
+    mounts: Observed[dict[str, Mount]] = _NOT_READ
+    network_mounts: Observed[dict[str, NetworkMount]] = _NOT_READ
+    addresses: Observed[dict[str, Interface]] = _NOT_READ
+    routes: Observed[dict[str, str]] = _NOT_READ
+    answers: Observed[dict[str, Exchange]] = _NOT_READ
+    shares: Observed[dict[str, str]] = _NOT_READ
+    daemons: Observed[dict[str, DaemonItem]] = _NOT_READ
+    programs: Observed[dict[str, str]] = _NOT_READ
+    jobs: Observed[dict[str, DeferredJob]] = _NOT_READ
+    sockets: Observed[dict[str, UnixSocket]] = _NOT_READ
+    admins: Observed[dict[str, str]] = _NOT_READ
+    behaviour: Observed[Behaviour] = _NOT_READ
+    databases: Observed[dict[str, DatabaseServer]] = _NOT_READ
+    directories: Observed[dict[str, Directory]] = _NOT_READ
+    killed: Observed[dict[str, int] | tuple[str, ...]] = _NOT_READ
+    firewall: Observed[Firewall] = _NOT_READ
+    jails: Observed[tuple[str, ...]] = _NOT_READ
+    sysctls: Observed[dict[str, str]] = _NOT_READ
+    wireguard: Observed[dict[str, str]] = _NOT_READ
+    clients: Observed[Clients] = _NOT_READ
+    name_servers: Observed[tuple[str, ...]] = _NOT_READ
+    edited: Observed[tuple[str, ...]] = _NOT_READ
+    edit_times: Observed[dict[str, float]] = _NOT_READ
+    cluster_view: Observed[View] = _NOT_READ
+    clusters: Observed[HostClusters] = _NOT_READ
+    custom: dict[str, Observed[dict[str, str]]] = {}
+    taken_at: int = 0
+    containers_read_at: int = 0
+    gaps: dict[str, str] = {}
+    failures: dict[str, str] = {}
+    varying: tuple[str, ...] = ()
+    restarting: tuple[str, ...] = ()
+    failed_checks: tuple[FailedCheck, ...] = ()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Pickle the state as JSON, because pickle cannot name pydantic's generic classes."""
+        return _unpickle, (self.model_dump_json(),)
+
+    def with_restarting(self, keys: tuple[str, ...]) -> HostState:
+        """Return this state with the services marked that kept restarting before it was read."""
+        return self.model_copy(update={"restarting": keys})
+
+    @property
+    def runs_systemd(self) -> bool:
+        """Return false only if the system is known not to run systemd."""
+        return NO_SYSTEMD not in (self.units.error or "")
+
+    @property
+    def unread(self) -> dict[str, str]:
+        """Return the parts whose reading failed, each with the reason."""
+        return {
+            name: error_reason(part)
+            for name, part in self
+            if isinstance(part, Observed) and error_kind(part) is ErrorKind.FAILED
+        }
+
+    @property
+    def uplink_addresses(self) -> tuple[str, ...]:
+        """Return the addresses of the interfaces with a default route, without prefix lengths."""
+        routes, addresses = self.routes.value or {}, self.addresses.value or {}
+        uplinks = {name for route, name in routes.items() if route.startswith("default")}
+        return tuple(it.partition("/")[0] for it, at in addresses.items() if at.name in uplinks)
+
+
+def _unpickle(text: str) -> HostState:
+    return HostState.model_validate_json(text)
+
+
+def module_name(file: str) -> str:
+    """Return the name under which the kernel lists the module in this file."""
+    return file.rpartition("/")[2].partition(".ko")[0].replace("-", "_")

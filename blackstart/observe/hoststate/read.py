@@ -1,0 +1,356 @@
+"""Read the state of a host: one read-only shell script, and then the agent."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from blackstart.drivers import sections
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.sections import Section, builtin_section
+from blackstart.errors import TimedOut
+from blackstart.model.comparing import Comparing
+from blackstart.model.observed import Observed, unknown_fact
+from blackstart.observe.clusters.script import cluster_sections
+from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
+from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
+from blackstart.observe.hoststate.clients.paths import routed_networks
+from blackstart.observe.hoststate.clients.servers import side_addresses
+from blackstart.observe.hoststate.compare import without_variation
+from blackstart.observe.hoststate.kubernetes.reader import NodeReader, NodeReading
+from blackstart.observe.hoststate.model import UNAVAILABLE, Exchange, HostState, Question
+from blackstart.observe.hoststate.outside import Outside
+from blackstart.observe.hoststate.subject import Output, Subject, Unknown
+from blackstart.observe.hoststate.subjects import SOFTWARE, SUBJECTS
+from blackstart.observe.hoststate.subjects.answers import is_comparable
+from blackstart.observe.hoststate.subjects.clusters import known_kinds
+from blackstart.observe.hoststate.subjects.custom import custom_subject
+from blackstart.observe.hoststate.subjects.firewall import blocked_ports
+from blackstart.observe.hoststate.subjects.previous_boot import EDITED, killed_section
+from blackstart.observe.hoststate.subjects.units import section_without_idle_units
+from blackstart.observe.hoststate.subjects.workloads import needs_probe
+from blackstart.pace import paced
+from blackstart.secrets import resolve_path
+
+MAX_BYTES = 4 << 20
+"""The output limit: a quarter of qemu-guest-agent's. A typical server prints about 300 KiB."""
+TOKEN = "system-state"  # noqa: S105 - it marks sections
+REQUEST_S = paced(4.0)
+PAUSE_S = 2.0
+"""The least time between the two reads of a baseline."""
+EVERYTHING = frozenset(subject.name for subject in SUBJECTS)
+RUNNING = EVERYTHING - {subject.name for subject in SOFTWARE}
+"""The parts that a fault or a boot can change."""
+NEEDS_NETWORK = frozenset({"clients"})
+"""The parts that are not read in an isolated copy."""
+NO_PYTHON = f"{UNAVAILABLE}Python 3.9 or newer is not installed"
+_CLOCK = builtin_section("clock", "date +%s")
+GUESTS_S = paced(600.0)
+"""The timeout for reading the inside of all guests of one hypervisor."""
+READ_S = (
+    sections.max_duration_s(it for own in SUBJECTS for it in own.sections)
+    + 2 * remote.TIMEOUT_S
+    + GUESTS_S
+)
+"""The longest that one read can take; on an idle machine it takes about a second."""
+_UNPRINTABLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029]")
+
+
+def build_script(wanted: Sequence[Section]) -> str:
+    """Return the script that prints these sections; run it as root with ``sh -s``."""
+    return (
+        'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
+        f"{{\n{sections.build_script(wanted, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
+    )
+
+
+def _run(runner: CommandRunner, host: str, wanted: Sequence[Section]) -> str:
+    timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
+    try:
+        return runner.run(
+            host, "exec sh -s", stdin=build_script(wanted), timeout_s=timeout_s
+        ).stdout
+    except TimedOut as error:
+        if not error.stdout:
+            raise
+        return error.stdout
+
+
+def _split(wanted: Sequence[Section], text: str) -> Output:
+    text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
+    return Output(sections.split_output(wanted, TOKEN, text, ""))
+
+
+def _parse(subjects: Sequence[Subject], output: Output) -> dict[str, Any]:
+    return {subject.name: _parse_subject(subject, output) for subject in subjects}
+
+
+def _parse_subject(subject: Subject, output: Output) -> Observed[Any]:
+    source = subject.sections[0].source if subject.sections else "python3"
+    try:
+        return Observed(source=source, value=subject.parse(output))
+    except Unknown as error:
+        return unknown_fact(source, error)
+    except (ValueError, LookupError, TypeError) as error:
+        return unknown_fact(source, f"could not parse the output: {str(error)[:80]}")
+
+
+def load_custom_scripts(options: Comparing) -> dict[str, str]:
+    """Return the scripts of the inventory's own subjects. Raises ``UsageError``."""
+    return {
+        name: resolve_path(file, None, private=False).read_text("utf-8-sig", "replace")
+        for name, file in options.subjects.items()
+    }
+
+
+@dataclass
+class StateReader:
+    """Reads one host's state, as often as needed, without repeating a refused request.
+
+    Attributes:
+        parts: The names of the subjects to read.
+        outside: The way to the host's ports from this computer, if there is a direct one.
+        slowness: A factor for the timeouts of requests, for an emulated machine.
+        has_python: False if the host is known to lack Python, so that the agent is not sent.
+        is_brief: Omit what a drill's comparison does not use: the details of idle units, and the
+            edited files in any state but a baseline.
+        site_names: The DNS names that the inventory declares.
+    """
+
+    runner: CommandRunner
+    host: str
+    options: Comparing = field(default_factory=Comparing)
+    parts: Collection[str] = RUNNING
+    outside: Outside | None = None
+    slowness: float = 1.0
+    has_python: bool = True
+    is_brief: bool = False
+    site_names: Sequence[str] = ()
+    _refused_names: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    _refused: dict[str, Exchange] = field(default_factory=dict)
+    _locked: set[str] = field(default_factory=set)
+    _agent: remote.Agent = field(default_factory=remote.Agent)
+    _node: NodeReader = field(default_factory=NodeReader)
+    _baseline: HostState | None = None
+    _latest: HostState | None = None
+
+    def read_baseline(self, first: HostState | None = None) -> HostState:
+        """Read the state twice, and mark what varies by itself. Raises ``DriverError``.
+
+        ``first`` is the first of the two reads, if the caller has made it already.
+        """
+        if first is None:
+            first = self.read()
+            time.sleep(PAUSE_S)
+        return without_variation(first, self._read_again(first))
+
+    def _read_again(self, first: HostState) -> HostState:
+        return self._read(None, first, self._refused)
+
+    def read(self, baseline: HostState | None = None, *, last: bool = False) -> HostState:
+        """Read the state, asking what ``baseline`` asked. Raises ``DriverError``.
+
+        A request that is refused is sent once for each baseline. If it was not refused in the
+        baseline, the ``last`` read sends it once more, because its server may have been starting.
+        """
+        if last or baseline is not self._baseline:
+            self._refused_names = _refused_names(baseline)
+        if baseline is not self._baseline:
+            self._baseline = baseline
+            if baseline is not None:
+                self._refused, self._locked = {}, set()
+        earlier = _exchanges(baseline)
+        held = {
+            key: it
+            for key, it in self._refused.items()
+            if not (last and key in earlier and not earlier[key].answer.refused)
+        }
+        return self._read(baseline, baseline, held)
+
+    def hold_refusals(self, earlier: HostState) -> None:
+        """Do not repeat what was refused in an earlier run, until a baseline is compared."""
+        self._latest = self._latest or earlier
+        answers, servers = earlier.answers.value or {}, earlier.databases.value or {}
+        self._refused |= {key: it for key, it in answers.items() if it.answer.refused}
+        self._locked |= {key for key, it in servers.items() if it.refused}
+
+    def _read(
+        self, baseline: HostState | None, earlier: HostState | None, held: Mapping[str, Exchange]
+    ) -> HostState:
+        state, is_node = self._run_script(baseline, earlier)
+        node = NodeReading()
+        if is_node:
+            node = self._node.read(self.runner, self.host, state, _questions_to_repeat(baseline))
+            state = state.model_copy(update=node.parts)
+        deep = [it for it in SUBJECTS if it.name in self.parts and not it.sections]
+        if not deep:
+            return state
+        request = self._request(state, baseline, earlier, held) | node.request
+        if "clients" in self.parts:
+            request["clients"] = self._request_for_clients(state, baseline)
+        report = self._agent.run(self.runner, self.host, request) if self.has_python else NO_PYTHON
+        parts = _parse(deep, Output({}, report))
+        if (answers := parts.get("answers")) is not None and answers.known:
+            found = dict(answers.value)
+            found |= self._ask_from_outside(state, answers.value, baseline, earlier, held)
+            found |= {key: it for key, it in held.items() if key in found} | node.unsent
+            # A proxy answers 404 while it is still finding its routes, so a new 404 is asked again.
+            worked = {key for key, it in _exchanges(baseline).items() if it.answer.final != 404}
+            self._refused |= {
+                key: it
+                for key, it in found.items()
+                if it.answer.refused or (it.answer.final == 404 and key not in worked)
+            }
+            parts["answers"] = answers.model_copy(update={"value": found})
+        if (servers := parts.get("databases")) is not None and servers.known:
+            self._locked |= {key for key, it in servers.value.items() if it.refused}
+        if not isinstance(report, str):
+            parts |= {"gaps": report["gaps"], "failures": report["failures"]}
+        is_second_read = baseline is None and earlier is not None
+        previous = earlier if is_second_read else self._latest or baseline
+        state = HostState(**{**dict(state), **parts})
+        self._refused_names |= _refused_names(state)
+        self._latest = with_history(state, previous, is_second_read=is_second_read)
+        return self._latest
+
+    def _run_script(
+        self, baseline: HostState | None, earlier: HostState | None
+    ) -> tuple[HostState, bool]:
+        """Return what the shell script has read, and whether the host is a Kubernetes node."""
+        custom = {
+            name: custom_subject(name, script)
+            for name, script in load_custom_scripts(self.options).items()
+        }
+        subjects = [it for it in SUBJECTS if it.name in self.parts and it.sections]
+        is_second_read = baseline is None and earlier is not None
+        if self.is_brief and not is_second_read:
+            subjects = [subject for subject in subjects if subject.sections != EDITED.sections]
+        wanted = [_CLOCK, *(it for own in (*subjects, *custom.values()) for it in own.sections)]
+        wanted = [*{section.name: section for section in wanted}.values()]
+        kinds = known_kinds(baseline) if baseline else ()
+        adapted = {section.name: section for section in cluster_sections(kinds, self.options)}
+        if baseline is not None and baseline.taken_at:
+            adapted["killed"] = killed_section(baseline.taken_at)
+        if self.is_brief:
+            adapted["units"] = section_without_idle_units(earlier.units.value if earlier else None)
+        wanted = [adapted.get(section.name, section) for section in wanted]
+        output = _split(wanted, _run(self.runner, self.host, wanted))
+        state = HostState(
+            **_parse(subjects, output),
+            custom={name: _parse_subject(it, output) for name, it in custom.items()},
+            taken_at=_leading_time(output, "clock"),
+            containers_read_at=_leading_time(output, "containers"),
+        )
+        return state, needs_probe(output)
+
+    def _request(
+        self,
+        state: HostState,
+        baseline: HostState | None,
+        earlier: HostState | None,
+        held: Mapping[str, Exchange],
+    ) -> dict[str, Any]:
+        units = state.units.value.units if state.units.value else {}
+        sockets = [it.listens for it in units.values() if it.is_up and it.listens]
+        asked = _questions_to_repeat(baseline)
+        paths: dict[str, dict[str, str]] = {}
+        for directory in (baseline.directories.value or {}).values() if baseline else ():
+            if directory.kind != "missing":
+                paths.setdefault(directory.owner, {})[directory.role] = directory.path
+        containers = (state.containers.value or {}).items()
+        return {
+            **self.options.model_dump(include={"requests", "exclude_ports", "exclude_paths"}),
+            "timeout_s": REQUEST_S * self.slowness,
+            "containers": {it.name: key for key, it in containers if it.status == "running"},
+            "addresses": [it.partition("/")[0] for it in state.addresses.value or ()],
+            "uplinks": state.uplink_addresses,
+            "side_addresses": side_addresses(state),
+            "indirect": not self._reaches_directly(state),
+            "activated": [
+                it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
+            ],
+            "triggered": state.units.value.triggered if state.units.value else {},
+            "questions": None if asked is None else {own.id: own.model_dump() for own in asked},
+            "hold": [*held, *self._locked],
+            "refused": [key for key, it in held.items() if it.answer.refused],
+            "answered": _answered(earlier),
+            "paths": paths,
+            "groups": groups_by_owner(baseline),
+        }
+
+    def _request_for_clients(self, state: HostState, baseline: HostState | None) -> dict[str, Any]:
+        earlier = baseline.clients.value if baseline else None
+        return {
+            "earlier": earlier.model_dump(exclude={"bindings", "links"}) if earlier else None,
+            "names": self.site_names[:1],
+            "networks": [*(state.addresses.value or ())],
+            "routes": routed_networks(state),
+            "refused": self._refused_names,
+        }
+
+    def _reaches_directly(self, state: HostState) -> bool:
+        """Return whether this computer reaches the host's ports, without a jump host or NAT."""
+        own = {it.partition("/")[0] for it in state.addresses.value or ()}
+        return self.outside is not None and self.outside.address in own
+
+    def _ask_from_outside(
+        self,
+        state: HostState,
+        inside: Mapping[str, Exchange],
+        baseline: HostState | None,
+        earlier: HostState | None,
+        held: Collection[str],
+    ) -> dict[str, Exchange]:
+        """Repeat questions from this computer, except those that are known not to arrive."""
+        if self.outside is None or not self._reaches_directly(baseline or state):
+            return {}
+        known = _exchanges(earlier)
+        if baseline is None:
+            questions = self.outside.choose(inside, blocked_ports(state))
+        else:
+            questions = self.outside.follow(known, inside)
+        lost = {
+            it.id: known[it.id] for it in questions if it.id in known and _timed_out(known[it.id])
+        }
+        questions = [it for it in questions if it.id not in lost]
+        timeout_s = REQUEST_S * self.slowness
+        return lost | self.outside.send(questions, held, timeout_s, _answered(earlier))
+
+
+def _leading_time(output: Output, section: str) -> int:
+    """Return the Unix time that a section prints first, or 0."""
+    answer = output.sections.get(section)
+    return int(answer.lines[0]) if answer and answer.lines and answer.lines[0].isdecimal() else 0
+
+
+def _refused_names(state: HostState | None) -> dict[str, tuple[str, ...]]:
+    return dict(state.clients.value.refused) if state and state.clients.value else {}
+
+
+def _exchanges(state: HostState | None) -> Mapping[str, Exchange]:
+    return (state.answers.value or {}) if state else {}
+
+
+def _questions_to_repeat(baseline: HostState | None) -> list[Question] | None:
+    """Return what the host itself sent and had answered; ``None`` if there is no such record."""
+    if baseline is None or baseline.answers.value is None:
+        return None
+    answered = (own for own in baseline.answers.value.values() if is_comparable(own.answer))
+    return [exchange.question for exchange in answered if not exchange.question.outside]
+
+
+def _timed_out(exchange: Exchange) -> bool:
+    return exchange.answer.error == TIMED_OUT
+
+
+def _answered(state: HostState | None) -> list[str]:
+    """Return the ids of the questions that got an answer which was no refusal."""
+    return [
+        key
+        for key, it in _exchanges(state).items()
+        if is_comparable(it.answer) and not it.answer.refused
+    ]

@@ -1,0 +1,243 @@
+"""Explain a loss by the provider that was late in the same boot.
+
+Many things are late in every boot, so the order alone explains nothing. A provider is named only if
+the service's symptom points to it, if it works now, and if the service has not tried again since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from blackstart.drivers import sections
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError
+from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
+from blackstart.linux.systemd import quote_units
+from blackstart.model.fixes import (
+    RETRY_SETTINGS,
+    add_drop_in_command,
+    chain,
+)
+from blackstart.model.host_units import mount_unit
+from blackstart.model.races import NAMES, NETWORK, LostRace, Race
+from blackstart.observe.hoststate.assessment import Assessment, Loss
+from blackstart.observe.hoststate.behaviour.blame import blame
+from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors
+from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.startup.dependencies import (
+    address_providers,
+    is_service,
+    name_servers,
+)
+from blackstart.observe.hoststate.startup.ordering import ORDERING, Ordering, parse_ordering
+from blackstart.observe.hoststate.startup.symptoms import Suspect, suspects_of
+from blackstart.observe.hoststate.startup.timeline import (
+    TIMELINE,
+    Attempt,
+    Timeline,
+    parse_timeline,
+)
+
+RESOLVERS = sections.program_section("resolvers", 20, "cat", RESOLV_CONF)
+EXIT_S = 2.0
+"""How long a program may take to log its error and exit."""
+SILENT_DELAY_S = 5.0
+"""The least delay that explains a connection which is missing without an error."""
+WARM_UP_S = 120.0
+"""How long a provider that does not report its readiness may take to listen."""
+_PROCESSES = ("units", "containers", "podman")
+_REPORTING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
+
+
+@dataclass(frozen=True, slots=True)
+class _Lead:
+    """A suspect for a loss. ``failed_at`` is the time of a running service's last such error."""
+
+    suspect: Suspect
+    failed_at: float | None = None
+    least_delay_s: float = 0.0
+
+
+def read_lost_races(runner: CommandRunner, result: Assessment) -> dict[str, LostRace]:
+    """Return the race behind each loss that has one, by key. ``result`` must have its logs.
+
+    The host is contacted only if a loss of a reboot has the symptom of a race.
+    """
+    has_leads = any(any(_leads(loss, result)) for loss in result.losses)
+    if not (has_leads and Comparison(result.before, result.after).rebooted):
+        return {}
+    wanted = [TIMELINE, ORDERING, RESOLVERS]
+    timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
+    try:
+        answers = sections.run(runner, result.host, wanted, timeout_s=timeout_s)
+    except DriverError:
+        return {}
+    journal, units, resolvers = (answers[section.name].lines for section in wanted)
+    timeline = parse_timeline(journal, result.after)
+    return Boot(result, timeline, parse_ordering(units), parse_servers(resolvers)).lost_races()
+
+
+def with_lost_races(result: Assessment, races: Mapping[str, LostRace]) -> Assessment:
+    """Return an assessment whose losses name their races, and have the fixes for those."""
+
+    def explained(loss: Loss) -> Loss:
+        if (race := races.get(loss.problem.key)) is None:
+            return loss
+        problem = loss.problem.model_copy(update={"fix": race.fix or loss.problem.fix})
+        return replace(loss, problem=problem, explanation=f"{loss.explanation}; {race.text}")
+
+    return replace(result, losses=tuple(map(explained, result.losses)))
+
+
+def _leads(loss: Loss, result: Assessment) -> Iterator[_Lead]:
+    problem, before = loss.problem, result.before
+    consumer = owner_of(problem)
+    if problem.inner or not is_service(consumer):
+        return
+    if problem.part in _PROCESSES:
+        yield from map(_Lead, suspects_of(_fatal_error(loss.log), consumer, before))
+        return
+    old, new = before.behaviour.value, result.after.behaviour.value
+    errors = [*new_errors(old, new, consumer).values()] if old and new else []
+    errors = [error for error in errors if not error.is_of_client]
+    # A service that still runs may have got over its other errors.
+    quoted, binders = blame(problem, before, result.after).line, _binders(problem.port, result)
+    for error in errors:
+        if new and new.now - error.times[-1] < RETRY_S:  # it may still be trying
+            continue
+        for suspect in suspects_of(error.line, consumer, before):
+            if error.line == quoted or (problem.part == "ports" and suspect.provider in binders):
+                yield _Lead(suspect, error.times[-1])
+    if (problem.part, problem.kind) == ("behaviour", "connections") and not errors:
+        peers = filter(is_service, problem.needs[:1])
+        yield from (_Lead(Suspect(peer), least_delay_s=SILENT_DELAY_S) for peer in peers)
+    if (problem.part, problem.kind) == ("behaviour", "mounts") and new:
+        points = {file.beneath for file in new.services[consumer].files.values()} - {""}
+        yield from (_Lead(Suspect(mount_unit(point))) for point in sorted(points))
+
+
+def _fatal_error(log: Sequence[str]) -> str:
+    """Return the error that a finding quotes, with any line that repeats its reason in detail."""
+    line = best_line(log)
+    reason = line.rpartition(": ")[2]
+    return " ".join(other for other in log if line and other.endswith(reason))
+
+
+def _binders(port: str, result: Assessment) -> set[str]:
+    """Return the providers of the addresses to which a port was bound."""
+    ports, providers = result.before.ports.value, address_providers(result.before)
+    listener = ports.listeners.get(port) if ports else None
+    return {providers[it] for it in listener.addresses if it in providers} if listener else set()
+
+
+@dataclass(frozen=True, slots=True)
+class Boot:
+    """The losses of a boot, with its order of events and the host's name servers."""
+
+    result: Assessment
+    timeline: Timeline
+    ordering: Ordering
+    resolvers: Sequence[str] = ()
+
+    def lost_races(self) -> dict[str, LostRace]:
+        """Return the race behind each loss that has one, by the loss's key."""
+        races = {loss.problem.key: self._explain(loss) for loss in self.result.losses}
+        return {key: race for key, race in races.items() if race}
+
+    def _explain(self, loss: Loss) -> LostRace | None:
+        consumer = owner_of(loss.problem)
+        attempt = self._last_attempt(consumer)
+        if attempt is None or (loss.problem.part in _PROCESSES and attempt.end is None):
+            return None
+        started_at = self.timeline.started_at(consumer) or attempt.start
+        races: dict[str, Race] = {}
+        early = ""
+        for lead in _leads(loss, self.result):
+            provider = self._resolve(lead.suspect.provider)
+            if provider == consumer or self._is_lost(provider) or self._has_moved(lead.suspect):
+                return None
+            ready_at = self.timeline.ready_at(provider) or 0.0
+            failed_at = lead.failed_at or attempt.end or attempt.start
+            if ready_at > max(attempt.start + lead.least_delay_s, failed_at - EXIT_S):
+                delay_s = ready_at - started_at
+                races[provider] = Race(consumer=consumer, provider=provider, delay_s=delay_s)
+            elif lead.suspect.missing and self._was_warming_up(provider, failed_at):
+                early = (
+                    f"{consumer} does not recover if {provider} is slow to provide "
+                    f"{lead.suspect.missing}, as in this boot"
+                )
+        if len(races) != 1:  # the error does not say which of several it was
+            return LostRace(text=early, fix=self._fix(consumer)) if early and not races else None
+        (race,) = races.values()
+        return LostRace(
+            text=f"{race.describe()}, as in this boot", fix=self._fix(consumer, *self._order(race))
+        )
+
+    def _last_attempt(self, consumer: str) -> Attempt | None:
+        if attempts := self.timeline.attempts.get(consumer):
+            return attempts[-1]
+        engine = self.timeline.attempts.get("docker.service")
+        if engine and consumer.startswith("container "):  # Docker could not even create it
+            return Attempt(engine[-1].start, end=engine[-1].ready)
+        return None
+
+    def _resolve(self, provider: str) -> str:
+        """Replace ``NAMES`` with the last to start of what the host needs to resolve a name."""
+        if provider != NAMES:
+            return provider
+        before = self.result.before
+        own = {*address_providers(before), "::1"}
+        is_local = all(it.startswith("127.") or it in own for it in self.resolvers)
+        needed = [NETWORK, *(name_servers(before) if is_local else ())]
+        return max(needed, key=lambda it: (self._is_lost(it), self.timeline.ready_at(it) or 0.0))
+
+    def _is_lost(self, provider: str) -> bool:
+        changes = self.result.changes
+        problems = (*changes.lost, *changes.pending)
+        if provider == NETWORK:
+            return any(problem.part in ("addresses", "routes") for problem in problems)
+        return any(owner_of(problem) == provider for problem in problems)
+
+    def _has_moved(self, suspect: Suspect) -> bool:
+        """Return whether the address that was tried no longer belongs to its container."""
+        key = suspect.provider.removeprefix("container ")
+        states = self.result.before, self.result.after
+        old, new = ((state.engines.value or {}).get(key) for state in states)
+        return bool(old and new and suspect.address in {*old.addresses} - {*new.addresses})
+
+    def _reports_readiness(self, provider: str) -> bool:
+        units = self.result.after.units.value.units if self.result.after.units.value else {}
+        is_reporting = provider in units and units[provider].type in _REPORTING_TYPES
+        return is_reporting or provider.endswith(".mount")
+
+    def _was_warming_up(self, provider: str, failed_at: float) -> bool:
+        """Return whether a provider counted as started, but may not have been ready yet."""
+        ready_at = self.timeline.ready_at(provider)
+        if ready_at is None:
+            return provider == NETWORK  # no unit has asked for network-online.target
+        has_one_run = len(self.timeline.attempts[provider]) == 1
+        is_young = failed_at - ready_at < WARM_UP_S
+        return has_one_run and is_young and not self._reports_readiness(provider)
+
+    def _order(self, race: Race) -> tuple[str, ...]:
+        """Return the settings that order the pair, if that helps and creates no cycle."""
+        consumer, provider = race.consumer, race.provider
+        if consumer not in self.ordering.after or self.ordering.waits_for(provider, consumer):
+            return ()
+        if provider != NETWORK and not self._reports_readiness(provider):
+            return ()
+        if provider == NETWORK and race.delay_s < 1:  # the target did not wait for what was late
+            return ()
+        unit = "network-online.target" if provider == NETWORK else provider
+        return "[Unit]", f"Wants={unit}", f"After={unit}"
+
+    def _fix(self, consumer: str, *settings: str) -> str:
+        """Add these settings, and a retry: a provider can count as started before it works."""
+        units = self.result.after.units.value.units if self.result.after.units.value else {}
+        if consumer in units and units[consumer].active == "failed":
+            settings += RETRY_SETTINGS
+        restart = f"systemctl restart {quote_units(consumer)}"
+        return chain(add_drop_in_command(consumer, "order", *settings), restart) if settings else ""

@@ -1,0 +1,63 @@
+"""Read the dependencies of a site's services, for commands that read no host states otherwise."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.model.subjects import AT_ONCE, host_batch_count
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import READ_S
+from blackstart.observe.hoststate.readers import host_readers
+from blackstart.observe.hoststate.startup.dependencies import dependencies_of
+from blackstart.observe.hoststate.startup.ordering import Ordering, read_ordering
+
+
+def survey_states(site: Site) -> tuple[dict[str, HostState], dict[str, str]]:
+    """Return the hosts' states, and for each host whose connections are unknown, the reason.
+
+    A site is read only once, and no request is sent to its services.
+    """
+    if site.state_readers and not site.surveyed_states:
+        passive = site.inventory.compare.model_copy(update={"requests": False, "subjects": {}})
+        inventory = site.inventory.model_copy(update={"compare": passive})
+        readers = host_readers(inventory, site.runner, enters_declared=True)
+
+        def read(host: str) -> HostState:
+            if host in site.greetings:  # it raises at once for a host that is known to be down
+                site.greetings[host]()
+            return readers[host].read()
+
+        reads = {host: partial(read, host) for host in readers}
+        site.surveyed_states.update(gather(reads, workers=AT_ONCE, timeout_s=_timeout_s(site)))
+    states, errors = {}, {}
+    for host, result in site.surveyed_states.items():
+        if isinstance(result, DriverError):
+            errors[host] = str(result).removeprefix(f"{host}: ")
+            continue
+        states[host] = result
+        if result.behaviour.error:
+            errors[host] = result.behaviour.error
+    return states, errors
+
+
+def survey_orderings(site: Site, states: Mapping[str, HostState]) -> dict[str, Ordering]:
+    """Return the ordering of each host that has dependencies, if it can be read."""
+    reads = {
+        host: partial(read_ordering, site.runner, host)
+        for host, state in states.items()
+        if dependencies_of(state)
+    }
+    results = gather(reads, workers=AT_ONCE, timeout_s=_timeout_s(site))
+    return {
+        host: result
+        for host, result in results.items()
+        if isinstance(result, Ordering) and result.after
+    }
+
+
+def _timeout_s(site: Site) -> float:
+    return READ_S * host_batch_count(site.inventory)

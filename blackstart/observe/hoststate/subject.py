@@ -1,0 +1,135 @@
+"""What a subject consists of, and helpers for its parser."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from enum import Enum, Flag, auto
+from typing import Any
+
+from blackstart.drivers.sections import Section, SectionOutput
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
+
+Lines = tuple[str, ...]
+_TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d")
+
+
+class Unknown(Exception):
+    """A part of the state cannot be read, for the reason in the message."""
+
+
+@dataclass(frozen=True, slots=True)
+class Output:
+    """What a host printed: the script's sections, and the agent's ``report`` or its error."""
+
+    sections: Mapping[str, SectionOutput]
+    report: Mapping[str, Any] | str = NOT_READ
+
+    def lines(self, section: str) -> Lines:
+        """Return a section's lines. Raises ``Unknown``.
+
+        A script prints ``unknown REASON`` if it failed, and ``unavailable REASON`` if this host
+        cannot provide the part at all.
+        """
+        answer = self.sections[section]
+        if answer.error is not None:
+            raise Unknown(answer.error)
+        for line in (*answer.lines[:1], *answer.lines[-1:]):
+            word, _, reason = line.partition(" ")
+            if word in ("unknown", "unavailable"):
+                raise Unknown(UNAVAILABLE + reason if word == "unavailable" else reason)
+        return answer.lines
+
+    def agent(self, key: str) -> Mapping[str, Any]:
+        """Return a part of the agent's report. Raises ``Unknown``."""
+        if isinstance(self.report, str):
+            raise Unknown(self.report)
+        part: Mapping[str, Any] = self.report[key]
+        return part
+
+
+class Category(Enum):
+    """A group of subjects that twins and upgrades report under one check."""
+
+    SYSTEM = auto()
+    UNITS = auto()
+    PORTS = auto()
+    CONTAINERS = auto()
+    GUESTS = auto()
+    MOUNTS = auto()
+    ADDRESSES = auto()
+    SERVICES = auto()
+    DATABASES = auto()
+    DIRECTORIES = auto()
+    NETWORK_SETTINGS = auto()
+    PACKAGES = auto()
+    MODULES = auto()
+    FILES = auto()
+    CLUSTERS = auto()
+    OTHER = auto()
+
+
+class Trait(Flag):
+    """How the methods treat a subject.
+
+    Attributes:
+        SECONDARY: It can be read on any host, so it does not show that its category was compared.
+        NEEDS_REQUESTS: It is empty with ``compare.requests: false``.
+        PREVENTIVE_FIXES: All its fixes also apply to a host that has lost nothing yet.
+    """
+
+    NONE = 0
+    SECONDARY = auto()
+    NEEDS_REQUESTS = auto()
+    PREVENTIVE_FIXES = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """One part of a host's state.
+
+    Attributes:
+        name: Its field in ``HostState``, and its name in ``tolerate:`` paths.
+        title: Its name in messages.
+        compare: Adds the differences between two of its values to a comparison.
+        parse: Builds its value from a host's output.
+        sections: Its part of the script; none if the agent reads it.
+        counts: The noun for its items, and a function that counts those which are compared.
+    """
+
+    name: str
+    title: str
+    compare: Callable[[Comparison, Any, Any], None]
+    parse: Callable[[Output], Any]
+    sections: tuple[Section, ...] = ()
+    counts: tuple[str, Callable[[Any], int]] | None = None
+    category: Category = Category.OTHER
+    traits: Trait = Trait.NONE
+
+
+def lines_with_tag(lines: Lines, tag: str) -> list[str]:
+    """Return the rest of each line that begins with a word."""
+    return [line.removeprefix(f"{tag} ") for line in lines if line.startswith(f"{tag} ")]
+
+
+def seconds_since(now: int, timestamp: str) -> int | None:
+    """Return the seconds from a UTC timestamp to ``now``, or ``None`` if it has no valid time."""
+    match = _TIME.search(timestamp)
+    if match is None:
+        return None
+    return now - int(datetime.fromisoformat(match[0]).replace(tzinfo=UTC).timestamp())
+
+
+def status_command(unit: str) -> str:
+    """Return the command that shows a unit's state and its latest log lines."""
+    return f"systemctl status -- {shlex.quote(unit)}"
+
+
+def as_user(user: str, fix: str) -> str:
+    """Make a command act on a user's units. ``systemctl -M`` needs a D-Bus that servers lack."""
+    own = "export XDG_RUNTIME_DIR=/run/user/$UID; " + fix.replace("systemctl", "systemctl --user")
+    return f"runuser -u {user} -- bash -c {shlex.quote(own)}" if fix else ""

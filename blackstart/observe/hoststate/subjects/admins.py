@@ -1,0 +1,29 @@
+"""The users whose group lets them become root."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.subject import Category, Subject, Trait
+
+
+def _compare_admins(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    for user in sorted(old.keys() - new.keys()):
+        text = f"the administrator {user} is no longer in the group {old[user]}"
+        fix = shlex.join(["usermod", "-aG", old[user], user])
+        if comparison.rules.older:
+            comparison.add_warning("admins", text, user, fix=fix)
+        else:
+            comparison.add_missing("admins", text, fix, user, final=True)
+
+
+ADMINS = Subject(
+    "admins",
+    "administrators",
+    _compare_admins,
+    lambda it: dict(it.agent("admins")),
+    category=Category.SERVICES,
+    traits=Trait.SECONDARY,
+)

@@ -1,0 +1,118 @@
+"""What a host and its containers can do as clients, which ``observe.hoststate.clients`` judges.
+
+The host's name servers are also listed by the shell script, which needs no Python.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+from blackstart.drivers.sections import shell_section
+from blackstart.linux import resolvers
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.clients.internet import attribute_failed_recursion
+from blackstart.observe.hoststate.clients.model import NAMES, PART, Clients
+from blackstart.observe.hoststate.clients.names import compare_names
+from blackstart.observe.hoststate.clients.pair import ClientPair
+from blackstart.observe.hoststate.clients.paths import (
+    accept_replaced_routes,
+    compare_link_mtus,
+    compare_paths,
+)
+from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
+from blackstart.observe.hoststate.subject import Category, Output, Subject, Trait, Unknown
+from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+from blackstart.observe.hoststate.subjects.ports import lasting_listeners
+
+_FIX = (
+    "ls -l /etc/resolv.conf  # if the change is not intended, "
+    "set the name servers in the network configuration or the DHCP server"
+)
+
+
+def _parse_clients(output: Output) -> Clients:
+    if not (isinstance(output.report, str) or output.report.get(PART)):
+        raise Unknown(NOT_READ)
+    report = output.agent(PART)
+    if "failed" in report:
+        raise Unknown(report["failed"])
+    return Clients(**report)
+
+
+def _compare_clients(comparison: Comparison, old: Clients, new: Clients) -> None:
+    if comparison.rules.isolated:  # a copy has substitutes for its NICs, resolvers and peers
+        return
+    host = ClientPair(comparison, old, new)
+    compare_link_mtus(host)
+    accept_replaced_routes(host)
+    compare_servers(host, lasting_listeners(comparison.before))
+    explain_refused_networks(comparison)
+    attribute_failed_recursion(host)
+    # The host is first, because its losses explain those of its containers.
+    for key in sorted(old.clients.keys() & new.clients, key=lambda key: (key != host.key, key)):
+        pair = replace(host, key=key)
+        if pair.old.error:
+            comparison.add_gap(pair.owner, "lookups and paths", pair.old.error)
+        elif pair.new.error:
+            text = f"the lookups and paths of {pair.label} could not be tested: {pair.new.error}"
+            comparison.unread.append(
+                Problem(
+                    part=PART, text=text, subject=f"{key}/{NAMES}", owner=pair.owner, kind=NAMES
+                )
+            )
+        elif not may_be_stopped(comparison.before, pair.owner):
+            compare_paths(pair)
+            compare_names(pair)
+
+
+def _parse_name_servers(output: Output) -> tuple[str, ...]:
+    """Return the servers in ``resolv.conf``, and those behind a stub.
+
+    dnsmasq's own address is kept, because the states of version 0.5.0 have only that one.
+    """
+    read = partial(resolvers.file_in_output, output.lines("name_servers"))
+    try:
+        servers = resolvers.parse_servers(read(resolvers.RESOLV_CONF))
+        servers += resolvers.upstream_servers(read)
+    except OSError as error:
+        raise Unknown(f"{UNAVAILABLE}{error}") from None
+    return tuple(server for server in dict.fromkeys(servers) if server != resolvers.RESOLVED_STUB)
+
+
+def _compare_name_servers(
+    comparison: Comparison, old: tuple[str, ...], new: tuple[str, ...]
+) -> None:
+    """Warn of a server that is gone. It is not a loss, because its successor may answer too."""
+    if comparison.rules.isolated:  # a copy gets its name servers from a substitute
+        return
+    if any(problem.key == f"{PART}/host/{NAMES}" for problem in comparison.lost):
+        return
+    # Routers advertise their IPv6 servers late, and with a prefix that may change.
+    missing = [server for server in old if server not in new and not (":" in server and new)]
+    if missing:
+        before, after = ", ".join(missing), ", ".join(new)
+        text = f"the host no longer sends its own DNS queries to {before}; "
+        text += f"it now uses {after}" if new else "it has no name server"
+        comparison.add_warning("name_servers", text, "host", fix=_FIX, before=before, after=after)
+
+
+CLIENTS = Subject(
+    PART,
+    "lookups and paths of clients",
+    _compare_clients,
+    _parse_clients,
+    category=Category.NETWORK_SETTINGS,
+    traits=Trait.SECONDARY,
+)
+NAME_SERVERS = Subject(
+    "name_servers",
+    "name servers",
+    _compare_name_servers,
+    _parse_name_servers,
+    (shell_section("name_servers", 20, resolvers.SCRIPT, source=resolvers.RESOLV_CONF),),
+    category=Category.NETWORK_SETTINGS,
+    traits=Trait.SECONDARY,
+)

@@ -1,0 +1,322 @@
+"""The containers of Docker and Podman, with their images."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from blackstart.drivers.sections import (
+    ShellFile,
+    only_if_installed,
+    shell_section,
+)
+from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import (
+    DIGEST_DIGITS,
+    LOOP,
+    Container,
+    EngineContainer,
+)
+from blackstart.observe.hoststate.subject import (
+    Category,
+    Lines,
+    Subject,
+    Trait,
+    seconds_since,
+    status_command,
+)
+from blackstart.observe.hoststate.subjects.container_fixes import (
+    podman_cause_and_fix,
+    restart_policy_fix,
+)
+from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+from blackstart.observe.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
+
+LONGEST_CHECK_S = 120
+"""The longest interval of a health check whose first run is awaited."""
+_KEPT_RUNNING = ("always", "unless-stopped")
+_SH = ShellFile(__file__)
+_LABELS = (
+    *("com.docker.compose.project", "com.docker.compose.service"),
+    *("com.docker.compose.container-number", "com.docker.compose.oneoff"),
+    *("com.docker.swarm.service.name", "io.kubernetes.pod.name"),
+)
+# Only these fields: others contain a container's environment and its health check output.
+_FIELDS = (
+    *(".Name", ".Config.Image", ".Image", ".State.Status", ".State.StartedAt", ".RestartCount"),
+    "(and .Config.AttachStdout (or .HostConfig.AutoRemove .Config.OpenStdin))",
+    '(or (and .HostConfig.AutoRemove "remove") .HostConfig.RestartPolicy.Name)',
+    *(f'(index .Config.Labels "{label}")' for label in _LABELS),
+)
+_FORMAT = (
+    f"[{','.join(f'{{{{json {field}}}}}' for field in _FIELDS)},"
+    '{{with .State.Health}}{{json .Status}}{{else}}""{{end}},'
+    '{"id":{{json .ID}},"finished":{{json .State.FinishedAt}},'
+    '"error":{{if .State.Error}}true{{else}}false{{end}},'
+    '"checks":[""{{with .State.Health}}{{range .Log}},{{json .Start}}{{end}}{{end}}],'
+    '"interval":{{with .Config.Healthcheck}}{{json .Interval}}{{else}}0{{end}} }]'
+)
+
+
+def _parse_containers(lines: Lines) -> dict[str, Container]:
+    """Parse the containers, keyed by a stable name, as Compose and Swarm rename recreated ones."""
+    containers: dict[str, Container] = {}
+    for line in filter(None, lines[1:]):
+        row: list[Any] = json.loads(line)
+        more = row.pop() if isinstance(row[-1], dict) else {}
+        name, image, image_id, status, started, restarts, temporary, *labels, health = row
+        *policy, project, service, number, oneoff, swarm, pod = labels
+        key = swarm or (f"{project}/{service}" if project and service else name.lstrip("/"))
+        key += f"/{number}" if project and number not in ("1", "", None) else ""
+        if policy == ["remove"] and RANDOM_NAME.fullmatch(key):
+            key = key_by_image(image, containers)
+        if pod or oneoff == "True" or (key in containers and status != "running"):
+            continue
+        now, age_s = int(lines[0]), seconds_since(int(lines[0]), started)
+        # Docker keeps the results of the checks from before a restart.
+        checks = map(datetime.fromisoformat, filter(None, more.get("checks", ())))
+        is_checked = any(check >= datetime.fromisoformat(started) for check in checks)
+        # Compose attaches the output of every container, even with --detach.
+        is_service = bool(project and service) or policy not in ([], [""], ["no"], ["remove"])
+        containers[key] = Container(
+            name=name.lstrip("/"),
+            image=image,
+            image_id=image_id.rpartition(":")[2][:DIGEST_DIGITS],
+            status=status,
+            health=health,
+            restarts=restarts,
+            age_s=age_s,
+            temporary=bool(temporary) and not is_service,
+            restart="".join(it or "no" for it in policy),
+            id=more.get("id", "")[:DIGEST_DIGITS],
+            ended_s=seconds_since(now, more.get("finished", "")) if status == "exited" else None,
+            has_start_error=more.get("error"),
+            first_check_s=0 if is_checked else more.get("interval", 0) // 10**9,
+        )
+    return containers
+
+
+def _parse_podman(lines: Lines) -> dict[str, str]:
+    """Return the systemd service, if any, of each running Podman container."""
+    rows = (line.partition(" ") for line in lines)
+    return {
+        name: next((it for it in group.split("/")[::-1] if it.endswith(".service")), "")
+        for name, _, group in rows
+        if group and not name.endswith("-infra")
+    }
+
+
+def _compare_containers(
+    comparison: Comparison, old: Mapping[str, Container], new: Mapping[str, Container]
+) -> None:
+    images = comparison.fields["images"] = {}
+    for key, was in sorted(old.items()):
+        now = new.get(key)
+        if now is not None and now.image_id != was.image_id:
+            same = was.image == now.image
+            images[key] = (was.image_id, now.image_id) if same else (was.image, now.image)
+            if not same:
+                _add_image_change(comparison, "containers", key, was.image, now.image)
+            elif comparison.rules.fault is not None:
+                newer = f"another image with the tag {now.image}"
+                _add_image_change(comparison, "containers", key, was.image, newer)
+        looped = Restarts(was.restarts, was.age_s, 0).is_loop
+        if was.status != "running" or was.temporary or looped:
+            continue
+        is_stopped = now is None or now.status == "exited"
+        if is_stopped and may_be_stopped(comparison.before, f"container {key}"):
+            _add_ended_job(comparison, "containers", key)
+        elif now is None:
+            _add_missing_container(comparison, key, was)
+        else:
+            _check_container_health(comparison, key, was, now)
+    started = (key for key, it in new.items() if it.status == "running" and not it.temporary)
+    comparison.add_note("new containers", sorted(key for key in started if key not in old))
+
+
+def _add_missing_container(comparison: Comparison, key: str, was: Container) -> None:
+    units, has_others = comparison.after.units.value, bool(comparison.after.containers.value)
+    daemon = units.units.get("docker.service") if units else None
+    is_docker_up = has_others or (daemon is not None and daemon.is_up)
+    # Docker itself would have started it. Others are created by a unit or a script.
+    is_final = is_docker_up and was.restart in _KEPT_RUNNING
+    text, fix = f"container {key} is missing", "docker ps -a"
+    if not is_docker_up:
+        text, fix = f"{text}, or Docker is stopped", status_command("docker.service")
+    elif is_final and not has_others:
+        text += ", and Docker has no containers at all"
+        fix = "docker info  # check the root directory and the storage driver"
+    if was.restart == "remove":
+        text += ": it was started with --rm"
+    comparison.add_missing("containers", text, fix, key, final=is_final)
+
+
+def _check_container_health(
+    comparison: Comparison, key: str, was: Container, now: Container
+) -> None:
+    if now.status not in ("running", "restarting"):
+        _add_stopped_container(comparison, key, now)
+        return
+    fix = f"docker logs --tail 50 {shlex.quote(now.name)}"
+    kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
+    is_habit = Restarts(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
+    span_s = 0.0 if is_habit else observed_s(comparison)
+    restarts = Restarts(now.restarts - (was.restarts if kept else 0), now.age_s, span_s)
+    is_job = is_habit or may_be_stopped(comparison.before, f"container {key}")
+    if now.status == "running" and now.age_s is not None and not is_job:
+        comparison.ages[f"containers/{key}"] = now.age_s
+    if restarts.is_loop or (now.status == "restarting" and restarts.count >= LOOP):
+        text = f"container {key} restarts in a loop ({now.restarts} times)"
+        comparison.add_restart_loop("containers", text, fix, key)
+    elif now.status == "restarting" or restarts.doubtful_s:
+        text = f"container {key} has just been restarted by Docker"
+        comparison.add_pending("containers", text, key, fix=fix, due_s=restarts.doubtful_s)
+    elif was.health == "healthy" and now.health == "unhealthy":
+        comparison.add_missing("containers", f"container {key} is unhealthy", fix, key)
+    elif was.health == "healthy" and now.health == "starting":
+        _add_unchecked_container(comparison, key, now)
+
+
+def _add_unchecked_container(comparison: Comparison, key: str, now: Container) -> None:
+    """Await a health check, unless its first run, one interval after the start, is far off."""
+    if now.first_check_s > LONGEST_CHECK_S:
+        comparison.uncompared.append(f"container {key}: its first health check is not due yet")
+    else:
+        text = f"container {key} has not passed its health check yet"
+        comparison.add_pending("containers", text, key, due_s=now.first_check_s)
+
+
+def _add_stopped_container(comparison: Comparison, key: str, now: Container) -> None:
+    """Record a stopped container. One that has not run in this boot may still be started."""
+    name = shlex.quote(now.name)
+    text = f"container {key} no longer runs: it is {now.status}"
+    fix = f"docker logs --tail 50 {name}"
+    lacks_policy = now.restart in ("no", "on-failure")
+    if lacks_policy:
+        text += f", and its restart policy is `{now.restart}`"
+    has_run = now.age_s is not None and now.age_s <= uptime_s(comparison.after)
+    if lacks_policy:
+        fix = restart_policy_fix(key, now, comparison.before)
+        if has_run and comparison.rebooted:
+            fix = f"it was started in this boot, so read its log first; then: {fix}"
+    was_skipped = comparison.rebooted and not has_run and now.has_start_error is False
+    if was_skipped and (now.restart, now.status) == ("unless-stopped", "exited"):
+        text += ", and Docker did not start it: `unless-stopped` skips a container after "
+        text += "`docker stop`, or `docker kill` with any signal"
+        fix = restart_policy_fix(key, now, comparison.before, "always")
+    comparison.add_missing(
+        "containers",
+        text,
+        fix,
+        key,
+        after=now.status,
+        final=now.status in ("exited", "dead") and (has_run or now.restart in _KEPT_RUNNING),
+        ended_s=now.ended_s,
+        fix_is_preventive=lacks_policy,
+    )
+
+
+def _compare_podman(comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    had, has = (it.engines.value or {} for it in (comparison.before, comparison.after))
+    keys = {it.name: key for key, it in had.items() if it.engine == "podman"}
+    for name, unit in old.items():
+        key = keys.get(name, name)
+        is_stopped = name not in new and (key == name or key not in has)
+        if is_stopped and may_be_stopped(comparison.before, f"container {key}"):
+            _add_ended_job(comparison, "podman", key)
+        elif is_stopped:
+            _add_stopped_podman_container(comparison, key, name, unit)
+        elif key in had and key in has and had[key].image != has[key].image:
+            _add_image_change(comparison, "podman", key, had[key].image, has[key].image)
+        if key in had and key in has and had[key].health == "healthy":
+            _check_podman_health(comparison, key, has[key])
+
+
+def _add_stopped_podman_container(comparison: Comparison, key: str, name: str, unit: str) -> None:
+    service = "" if unit.startswith(("user@", "ssh", "podman")) else unit
+    cause, fix = "" if unit else "no systemd unit starts it", ""
+    log_command = f"podman logs --tail 50 {shlex.quote(name)}"
+    if was := (comparison.before.engines.value or {}).get(key):
+        log_command = comparison.log_command(f"container {key}")
+        if comparison.rebooted and was.restart:
+            cause, fix = podman_cause_and_fix(was, service, comparison.after)
+    text = ": ".join(filter(None, (f"Podman container {name} no longer runs", cause)))
+    needs = (service,) if service else ()
+    comparison.add_missing(
+        "podman", text, fix or log_command, key, needs=needs, fix_is_preventive=bool(fix)
+    )
+
+
+def _check_podman_health(comparison: Comparison, key: str, now: EngineContainer) -> None:
+    """Report a container that was healthy and is not; by default Podman leaves it running."""
+    if now.health == "unhealthy":
+        fix = comparison.log_command(f"container {key}")
+        comparison.add_missing("podman", f"Podman container {now.name} is unhealthy", fix, key)
+    elif now.health == "starting":
+        text = f"Podman container {now.name} has not passed its health check yet"
+        comparison.add_pending("podman", text, key)
+
+
+def _compare_peers(
+    comparison: Comparison, old: Mapping[str, EngineContainer], new: Mapping[str, EngineContainer]
+) -> None:
+    """Report each container that names another one by an address which that one has lost."""
+    owners = {address: key for key, it in old.items() for address in it.addresses}
+    for key, container in new.items():
+        for address in dict.fromkeys(container.peers if key in old else ()):
+            peer = owners.get(address, key)
+            if peer != key and peer in new and address not in new[peer].addresses:
+                now = ", ".join(new[peer].addresses) or "none"
+                text = f"container {key} names {peer} by the address {address}, which is now {now}"
+                fix = f"put both on a user-defined network, and use the name {new[peer].name}"
+                comparison.add_loss(
+                    "engines", text, fix, f"{key}/{peer}", before=address, after=now, final=True
+                )
+
+
+def _add_ended_job(comparison: Comparison, part: str, key: str) -> None:
+    text = f"container {key} no longer runs; it was a one-off job, or is started on demand"
+    comparison.add_change(part, text, key)
+
+
+def _add_image_change(comparison: Comparison, part: str, key: str, old: str, new: str) -> None:
+    text = f"container {key} ran the image {old}, and now runs {new}"
+    fix = "pin the version that you want in the container's Compose file or unit"
+    comparison.add_unless_maintained(part, text, f"{key}/image", fix=fix, before=old, after=new)
+
+
+CONTAINERS = Subject(
+    "containers",
+    "containers",
+    _compare_containers,
+    lambda output: _parse_containers(output.lines("containers")),
+    (
+        shell_section(
+            "containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"
+        ),
+    ),
+    counts=("container", lambda found: sum(it.status == "running" for it in found.values())),
+    category=Category.CONTAINERS,
+)
+PODMAN = Subject(
+    "podman",
+    "Podman containers",
+    _compare_podman,
+    lambda output: _parse_podman(output.lines("podman")),
+    (only_if_installed(shell_section("podman", 60, _SH("podman"), source="/proc"), "podman", ":"),),
+    counts=("container", len),
+    category=Category.CONTAINERS,
+    traits=Trait.SECONDARY,
+)
+ENGINES = Subject(
+    "engines",
+    "ports and addresses of containers",
+    _compare_peers,
+    lambda output: {key: EngineContainer(**it) for key, it in output.agent("containers").items()},
+    category=Category.CONTAINERS,
+)
+"""Other subjects use this to name the container behind a port or an address."""

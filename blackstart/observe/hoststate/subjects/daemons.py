@@ -1,0 +1,52 @@
+"""What only a running daemon knows, and the programs that no unit starts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import DaemonItem
+from blackstart.observe.hoststate.subject import Category, Subject, Trait
+
+
+def _compare_daemons(
+    comparison: Comparison, old: Mapping[str, DaemonItem], new: Mapping[str, DaemonItem]
+) -> None:
+    for item, was in old.items():
+        if item not in new:
+            owner, is_backend = was.owner, was.is_backend
+            text = f"{item} {'is down' if is_backend else 'is missing'}"
+            text += "; a change at run time may not have been saved" * comparison.rebooted
+            fix = comparison.log_command(owner)
+            comparison.add_missing(
+                "daemons", text, fix, item, owner=owner, before="working", external=is_backend
+            )
+
+
+def _compare_programs(
+    comparison: Comparison, old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
+    """Warn of each program that is gone; it may have been a job that was meant to end."""
+    for name, place in old.items():
+        if name not in new and comparison.rebooted:
+            text = f"{name} was started by {place}, and no longer runs"
+            fix = f"if it should run after a boot, start {name} from a systemd unit"
+            comparison.add_warning("programs", text, name, before="running", fix=fix)
+
+
+DAEMONS = Subject(
+    "daemons",
+    "running configurations",
+    _compare_daemons,
+    lambda output: {name: DaemonItem(**it) for name, it in output.agent("daemons").items()},
+    category=Category.SERVICES,
+    traits=Trait.SECONDARY,
+)
+PROGRAMS = Subject(
+    "programs",
+    "programs without a unit",
+    _compare_programs,
+    lambda output: dict(output.agent("programs")),
+    category=Category.UNITS,
+    traits=Trait.SECONDARY,
+)

@@ -1,0 +1,151 @@
+"""The databases of PostgreSQL, MySQL, MariaDB and Redis, with their approximate sizes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.model import Database, DatabaseServer
+from blackstart.observe.hoststate.subject import Category, Subject
+from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+
+LEAST_KEYS = 5
+"""Fewer keys may be locks or queue entries."""
+LEAST_BYTES = 256 << 10
+"""A smaller database can lose half of its size in an ordinary vacuum."""
+
+
+def describe_bytes(size: int) -> str:
+    """Return a size in the largest unit that leaves at least one."""
+    for unit, shift in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
+        if size >> shift:
+            return f"{size / (1 << shift):.0f} {unit}"
+    return f"{size} bytes"
+
+
+def _describe(database: Database) -> str:
+    if not database.tables:
+        return f"{database.keys} keys that never expire" if database.keys else "no data"
+    size = describe_bytes(database.size)
+    if database.rows:
+        return f"about {database.rows} rows ({size})"
+    return f"data in {database.filled} of {database.tables} tables ({size})"
+
+
+def _has_data(database: Database) -> bool:
+    return database.tables > 0 or database.keys >= LEAST_KEYS
+
+
+def _has_lost_data(was: Database, now: Database, *, older: bool) -> bool:
+    if not was.tables:
+        return was.keys >= LEAST_KEYS and now.keys < (1 if older or was.keys < 50 else was.keys / 2)
+    if not now.tables or (was.filled and not now.filled):
+        return True
+    if older:  # a backup has only what existed then, but hardly this little
+        return was.size >= LEAST_BYTES and 10 * now.filled <= was.filled
+    shrunk = was.size >= LEAST_BYTES and 2 * now.size < was.size
+    return shrunk or 2 * now.tables <= was.tables or 2 * now.filled <= was.filled > 0
+
+
+def _is_smaller(now: Database | None, was: Database) -> bool:
+    """Return whether a database in another data directory is an outdated copy."""
+    if now is None or (was.rows and now.rows is not None and 2 * now.rows < was.rows):
+        return True
+    return now.filled < was.filled or now.size < was.size or now.keys < was.keys
+
+
+def _reason_to_omit(server: DatabaseServer) -> str:
+    if server.skipped and server.refused:
+        return "it requires a password"
+    return "it is a cache and saves nothing" if server.cache else server.skipped or server.failed
+
+
+def _compare_servers(
+    comparison: Comparison, old: Mapping[str, DatabaseServer], new: Mapping[str, DatabaseServer]
+) -> None:
+    for key, was in old.items():
+        now, title = new.get(key), f"{was.engine} of {display_name(was.owner)}"
+        if (
+            now
+            and was.engine == "Redis"
+            and was.refused != now.refused
+            and not (was.failed or now.failed)
+        ):
+            first, second = ("refused", "accepts") if was.refused else ("accepted", "refuses")
+            text = f"{title} {first} clients without a password, and now {second} them"
+            fix = comparison.log_command(was.owner)
+            comparison.add_missing("databases", text, fix, key, owner=was.owner, final=True)
+        elif reason := _reason_to_omit(was):
+            comparison.add_gap(was.owner, f"the data of {was.engine}", reason)
+        elif now is None and may_be_stopped(comparison.before, was.owner):
+            comparison.add_gap(was.owner, f"the data of {was.engine}", "it runs only on demand")
+        elif now is None or now.failed:
+            text = (
+                f"{title} does not run" if now is None else f"{title} cannot be read: {now.failed}"
+            )
+            fix = comparison.log_command(was.owner)
+            comparison.add_missing("databases", text, fix, key, owner=was.owner)
+        elif now.skipped or (now.engine == "PostgreSQL" and now.refused != was.refused):
+            reason = now.skipped or "its login rules have changed"
+            text = f"the data of {title} was not compared: {reason}"
+            comparison.unread.append(Problem(part="databases", text=text, subject=key, final=True))
+        else:
+            _compare_server(comparison, key, was, now)
+
+
+def _compare_server(
+    comparison: Comparison, key: str, was: DatabaseServer, now: DatabaseServer
+) -> None:
+    older = comparison.rules.older
+    moved = f": its data directory was {was.path}, and is now {now.path}" * (was.path != now.path)
+    title = f"{was.engine} of {display_name(was.owner)}"
+    if was.read_only is False and now.read_only and not older:
+        text, fix = (
+            f"{title} accepted writes, and is now read-only",
+            comparison.log_command(was.owner),
+        )
+        change = {"kind": "read-only", "before": "writable", "after": "read-only"}
+        comparison.add_missing("databases", text, fix, key, owner=was.owner, **change)
+    if now.cache and any(it.keys for it in was.databases.values()) and not older:
+        text = f"{title} saved its data, and now has neither snapshots nor an append-only file"
+        fix = "set `save` or `appendonly yes` in its configuration"
+        comparison.add_missing("databases", text, fix, f"{key}#saves", owner=was.owner, final=True)
+    if moved:
+        fix = "check that the new directory has the current data"
+        comparison.add_warning(
+            "databases", title + moved, f"{key}#path", fix=fix, before=was.path, after=now.path
+        )
+    for name, had in was.databases.items():
+        has = now.databases.get(name)
+        subject = f"{key}/{name}"
+        start = f"{display_name(was.owner)}: the {was.engine} database {name}"
+        about = {
+            "owner": was.owner,
+            "before": _describe(had),
+            "after": _describe(has) if has else "",
+        }
+        text = f"{start} had {_describe(had)}, and "
+        text += f"now has {_describe(has)}{moved}" if has else f"is now missing{moved}"
+        is_newer = has is None and older and any(it.filled for it in now.databases.values())
+        is_lost = _has_data(had) and _has_lost_data(had, has or Database(), older=older)
+        if (is_lost and not is_newer) or (moved and not older and _is_smaller(has, had)):
+            fix = "stop the services that write to it, then restore its data directory or a backup"
+            comparison.add_missing("databases", text, fix, subject, **about)
+        elif has is None and not had.keys:
+            fix = "if an application needs it, create it again or restore it"
+            comparison.add_warning("databases", text, subject, fix=fix, **about)
+
+
+def _count(servers: Mapping[str, DatabaseServer]) -> int:
+    return sum(len(it.databases) for it in servers.values() if not it.cache)
+
+
+DATABASES = Subject(
+    "databases",
+    "databases",
+    _compare_servers,
+    lambda output: {key: DatabaseServer(**it) for key, it in output.agent("databases").items()},
+    counts=("database", _count),
+    category=Category.DATABASES,
+)

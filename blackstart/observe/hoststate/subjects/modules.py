@@ -1,0 +1,116 @@
+"""The kernel modules and the drivers of devices."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+from blackstart.drivers.sections import (
+    ShellFile,
+    shell_section,
+)
+from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
+from blackstart.model.versions import version_series
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import (
+    HostState,
+    Module,
+    Modules,
+    module_name,
+)
+from blackstart.observe.hoststate.subject import (
+    Category,
+    Lines,
+    Subject,
+    lines_with_tag,
+)
+
+_SH = ShellFile(__file__)
+_HELPERS = ("kernel/arch/", "kernel/crypto/", "kernel/lib/")
+_DEVICES = re.compile(r"usb:.*|virtio:.*|pci:.*bc(01|02|03|04|12)sc.*")
+"""Matches USB and virtio devices, and PCI storage, network, display, media and accelerators."""
+_LENT = ("vfio-pci", "pci-stub", "usbfs")
+"""Drivers that hold a device while a guest or a program uses it."""
+
+
+def _parse_modules(lines: Lines) -> Modules:
+    paths = {module_name(line): line for line in lines if " " not in line}
+    loaded = {}
+    for line in lines_with_tag(lines, "loaded"):
+        name, _, _, users, *rest = line.split()
+        taints = rest[-1] if rest and rest[-1].startswith("(") else ""
+        loaded[name] = Module(
+            foreign="O" in taints,
+            helper=users.strip("-,") not in ("", "[permanent]")
+            or paths.get(name, "").startswith(_HELPERS),
+        )
+    devices: dict[str, str] = {}
+    for line in lines_with_tag(lines, "device"):
+        alias, _, driver = line.partition(" ")
+        devices[alias] = devices.get(alias) or driver
+    return Modules(
+        loaded=loaded,
+        wanted=tuple(sorted({*map(module_name, lines_with_tag(lines, "wanted"))})),
+        built_in=tuple(sorted({*map(module_name, lines_with_tag(lines, "builtin"))})),
+        available=tuple(sorted(paths)) if paths else None,
+        devices=devices,
+    )
+
+
+def _kernel_series(state: HostState) -> tuple[int, ...]:
+    """Return the kernel series, within which modules stay the same.
+
+    In Enterprise Linux, each build starts a new series.
+    """
+    release = state.system.value.kernel if state.system.value else ""
+    return version_series(release, 4 if ".el" in release else 2)
+
+
+def _compare_modules(comparison: Comparison, old: Modules, new: Modules) -> None:
+    same_series = _kernel_series(comparison.before) == _kernel_series(comparison.after)
+    dropped = []
+    for name, module in sorted(old.loaded.items()):
+        if name in new.loaded or name in new.built_in:
+            continue
+        fix = f"modprobe {shlex.quote(name)}"
+        if new.available is None and (old.available is None or not comparison.rebooted):
+            continue  # there is no evidence that the module could not be loaded again
+        if name in (new.available or ()):
+            if name in new.wanted:
+                comparison.add_missing(
+                    "modules", f"module {name} is no longer loaded at boot", fix, name
+                )
+        elif module.foreign or name in new.wanted or (same_series and not module.helper):
+            fix = (
+                "dkms autoinstall"
+                if module.foreign
+                else "install the package that provides the module"
+            )
+            comparison.add_loss(
+                "modules", f"module {name} is missing from the running kernel", fix, name
+            )
+        elif not module.helper:
+            dropped.append(name)
+    comparison.add_note("modules that the new kernel does not have under this name", dropped)
+    for alias, driver in sorted(old.devices.items()):
+        unbound = new.devices.get(alias) == "" and driver not in ("", *_LENT)
+        if unbound and _DEVICES.fullmatch(alias):
+            text = f"a device that used the driver {driver} now has no driver ({alias[:22]})"
+            comparison.add_missing("modules", text, "journalctl -k -b -p warning")
+
+
+MODULES = Subject(
+    "modules",
+    "kernel modules",
+    _compare_modules,
+    lambda output: _parse_modules(output.lines("modules")),
+    (
+        shell_section(
+            "modules",
+            30,
+            SET_CONTAINER_TYPE + _SH("modules"),
+            source="/proc/modules, /sys/bus, modules.dep",
+        ),
+    ),
+    category=Category.MODULES,
+)

@@ -1,0 +1,68 @@
+"""Whether each network mount answers, and whether files were written beneath it."""
+
+from __future__ import annotations
+
+import posixpath
+import shlex
+from collections.abc import Mapping
+
+from blackstart.model.coverage import count_items
+from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.model import NetworkMount
+from blackstart.observe.hoststate.storage.repair import remount_command
+from blackstart.observe.hoststate.storage.users import users_of
+from blackstart.observe.hoststate.subject import Category, Output, Subject, Trait
+
+
+def _parse_network_mounts(output: Output) -> dict[str, NetworkMount]:
+    return {point: NetworkMount(**fields) for point, fields in output.agent(_NAME).items()}
+
+
+def _compare_network_mounts(
+    comparison: Comparison, old: Mapping[str, NetworkMount], new: Mapping[str, NetworkMount]
+) -> None:
+    if comparison.rules.isolated or "mounts" in comparison.rules.omit:
+        return
+    for point, mount in (comparison.before.mounts.value or {}).items():
+        was, now = old.get(point), new.get(point)
+        if was is None or now is None:
+            continue
+        users = join_first_names(map(display_name, users_of([point], comparison.before)))
+        name, used_by = f"{point} ({mount.source})", f"; it is used by {users}" if users else ""
+        if now.error and not was.error:
+            comparison.add_missing(
+                "mounts",
+                f"{name} is mounted, but cannot be read ({now.error}){used_by}",
+                remount_command(comparison, point),
+                point,
+                before="readable",
+                after=now.error,
+                external=True,
+            )
+        if was.hidden_files is not None and (now.hidden_files or 0) > was.hidden_files:
+            files = count_items("new file", (now.hidden_files or 0) - was.hidden_files)
+            text = f"{name} hides {files}, written to the local disk while it was not mounted"
+            _add_hidden_files(comparison, point, text + used_by)
+
+
+def _add_hidden_files(comparison: Comparison, point: str, text: str) -> None:
+    subject = f"{point}#hidden"
+    parent, name = map(shlex.quote, posixpath.split(point))
+    listing = f"mount --bind {parent} /tmp && cd /tmp && find ./{name} -type f -ls"
+    fix = shlex.join(["unshare", "-m", "sh", "-c", listing])
+    if comparison.rebooted:  # other subjects judge a service that starts before its mount
+        comparison.add_warning("mounts", text, subject, fix=fix)
+        return
+    comparison.add_loss("mounts", text, fix, subject, after="hides files", final=True)
+
+
+_NAME = "network_mounts"
+NETWORK_MOUNTS = Subject(
+    _NAME,
+    "network mounts",
+    _compare_network_mounts,
+    _parse_network_mounts,
+    category=Category.MOUNTS,
+    traits=Trait.SECONDARY,
+)

@@ -1,0 +1,71 @@
+"""The installed packages, which are read only around an upgrade."""
+
+from __future__ import annotations
+
+from blackstart.drivers.sections import (
+    ShellFile,
+    shell_section,
+)
+from blackstart.model.versions import version_sort_key
+from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import (
+    Packages,
+)
+from blackstart.observe.hoststate.subject import (
+    Category,
+    Lines,
+    Subject,
+    Unknown,
+)
+
+_SH = ShellFile(__file__)
+_ABSENT = ("not-installed", "config-files")
+_WORKING = ("installed", "triggers-pending", "triggers-awaited")
+_PRODUCTS = ("proxmox-ve", "pve-manager", "proxmox-backup-server", "proxmox-mailgateway")
+"""Packages that apt may remove to resolve a conflict, while their services keep running for now."""
+
+
+def _parse_packages(lines: Lines) -> Packages:
+    versions: dict[str, set[str]] = {}
+    unfinished = set()
+    for line in lines:
+        status, name, *version = line.split()
+        if status in _ABSENT or name == "gpg-pubkey":
+            continue
+        versions.setdefault(name, set()).update(version)
+        if status not in _WORKING:
+            unfinished.add(name)
+    if not versions:
+        raise Unknown("the package manager lists no packages")
+    return Packages(
+        versions={
+            name: ", ".join(sorted(each, key=version_sort_key)) for name, each in versions.items()
+        },
+        unfinished=tuple(sorted(unfinished)),
+    )
+
+
+def _compare_packages(comparison: Comparison, old: Packages, new: Packages) -> None:
+    had, has = old.versions, new.versions
+    comparison.fields["added"] = {name: has[name] for name in sorted(has.keys() - had)}
+    comparison.fields["removed"] = {name: had[name] for name in sorted(had.keys() - has)}
+    comparison.fields["changed"] = {
+        name: (had[name], has[name]) for name in sorted(had.keys() & has) if had[name] != has[name]
+    }
+    if unfinished := [name for name in new.unfinished if name not in old.unfinished]:
+        text = f"the installation of {join_first_names(unfinished)} is incomplete"
+        comparison.add_loss("packages", text, "dpkg --configure -a")
+    for name in _PRODUCTS:
+        if name in had and name not in has:
+            comparison.add_loss("packages", f"{name} has been removed", f"apt install {name}")
+
+
+PACKAGES = Subject(
+    "packages",
+    "packages",
+    _compare_packages,
+    lambda output: _parse_packages(output.lines("packages")),
+    (shell_section("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),),
+    category=Category.PACKAGES,
+)

@@ -1,0 +1,86 @@
+"""What the previous boot leaves to the next one: killed services, and files edited meanwhile."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection
+
+from blackstart.drivers.sections import Section, ShellFile, builtin_section, shell_section
+from blackstart.linux.systemd import quote_units
+from blackstart.model.quantities import format_duration
+from blackstart.observe.hoststate.comparison import Comparison, display_name
+from blackstart.observe.hoststate.subject import Category, Lines, Output, Subject, Trait
+
+_KILLED = re.compile(
+    r"(?m)^(\S+\.service): State '(?:stop|final)(?:-sigterm)?' timed out.*(?:\nwaited (\d+))?"
+)
+_SH = ShellFile(__file__)
+
+
+def killed_section(since: int) -> Section:
+    """Return the section that lists what the previous boot's shutdown killed after a Unix time."""
+    return shell_section("killed", 60, _SH("killed", SINCE=since), source="journalctl -b -1")
+
+
+def _parse_killed(lines: Lines) -> dict[str, int]:
+    return {unit: int(seconds or 0) for unit, seconds in sorted(_KILLED.findall("\n".join(lines)))}
+
+
+def _parse_edits(output: Output) -> dict[str, float]:
+    fields = (line.partition(" ") for line in output.lines("edited"))
+    return {path: float(time) for time, _, path in fields if path.startswith("/")}
+
+
+def _compare_killed(comparison: Comparison, _old: Collection[str], new: Collection[str]) -> None:
+    """Report a killed service as a loss if it was writing its files, and otherwise as a warning."""
+    had, has = (it.directories.value or {} for it in (comparison.before, comparison.after))
+    has_database = {it.owner for it in (comparison.before.databases.value or {}).values()}
+    for unit in new if comparison.rebooted else ():
+        text = f"{display_name(unit)} did not stop within its timeout, and the shutdown killed it"
+        if isinstance(new, dict) and new[unit]:
+            text += f" after waiting {format_duration(new[unit])}"
+        written = [
+            it.path
+            for key, it in has.items()
+            if it.owner == unit and key in had and it.empty > had[key].empty
+        ]
+        about = {"owner": unit, "before": "running", "after": "killed"}
+        extend = f"raise TimeoutStopSec= with: systemctl edit {quote_units(unit)}"
+        if written and unit not in has_database:
+            text += f" while it was writing to {written[0]}"
+            comparison.add_loss("killed", text, extend, unit, final=True, **about)
+        else:
+            # A longer timeout would only lengthen the outage, unless the service is saving data.
+            fix = f"journalctl -b -1 -n 50 -u {shlex.quote(unit)}  # find out what delays its stop"
+            if unit in has_database:
+                fix += f"; if it was saving its data, {extend}"
+            comparison.add_warning("killed", text, unit, fix=fix, **about)
+
+
+KILLED = Subject(
+    "killed",
+    "log of the previous shutdown",
+    _compare_killed,
+    lambda output: _parse_killed(output.lines("killed")),
+    (builtin_section("killed", ":", source="journalctl -b -1"),),
+    category=Category.DIRECTORIES,
+    traits=Trait.SECONDARY | Trait.PREVENTIVE_FIXES,
+)
+EDITED = Subject(
+    "edited",
+    "names of edited files",
+    lambda *_: None,
+    lambda output: tuple(sorted(_parse_edits(output))),
+    (shell_section("edited", 30, _SH("edited"), source="find /etc"),),
+    traits=Trait.SECONDARY,
+)
+"""Not compared itself: a file that changed during a boot may explain a loss at the next one."""
+EDIT_TIMES = Subject(
+    "edit_times",
+    "times of edits",
+    lambda *_: None,
+    _parse_edits,
+    EDITED.sections,
+    traits=Trait.SECONDARY,
+)

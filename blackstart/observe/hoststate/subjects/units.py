@@ -1,0 +1,527 @@
+"""The units of the system and of lingering users."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from blackstart.drivers.sections import (
+    Section,
+    ShellFile,
+    only_if_path_exists,
+    shell_section,
+)
+from blackstart.linux.systemd import listed_units, parse_blocks, quote_units
+from blackstart.model.fixes import (
+    DAEMON_RELOAD_COMMAND,
+    append_lines_command,
+    chain,
+)
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.comparison import Comparison
+from blackstart.observe.hoststate.model import (
+    LONGEST_BOOT_S,
+    LOOP,
+    NO_SYSTEMD,
+    Unit,
+    Units,
+)
+from blackstart.observe.hoststate.storage.automounts import (
+    add_failed_automount,
+    is_retried_on_access,
+)
+from blackstart.observe.hoststate.subject import (
+    Category,
+    Lines,
+    Subject,
+    Trait,
+    Unknown,
+    as_user,
+    seconds_since,
+    status_command,
+)
+from blackstart.observe.hoststate.subjects.restarts import Restarts, observed_s, uptime_s
+from blackstart.observe.hoststate.timer_jobs import add_failed_job
+
+_SH = ShellFile(__file__)
+_PROPERTIES = (
+    "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
+    "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
+    "Requires,BindsTo,Listen,FragmentPath,LastTriggerUSecMonotonic,TimersCalendar,Job,"
+    "ActiveEnterTimestampMonotonic,InactiveEnterTimestampMonotonic,"
+    "InactiveExitTimestampMonotonic,Result,NextElapseUSecRealtime,NextElapseUSecMonotonic,"
+    "SourcePath"
+)
+SESSIONS = re.compile(
+    r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
+    r"|blackstart-.*|console-getty\.service|run-user-\d+\.mount|(var-lib-snapd-)?snap-.*\.mount"
+    # A connection's number is followed by an address or a pid, unlike in postgresql@15-main.
+    r"|.*@\d+-(\d|.*:).*\.service"
+)
+"""Matches units of login sessions, single socket connections, snap revisions and faults."""
+_ENABLED = ("enabled", "enabled-runtime", "generated")
+_BOOT_TARGETS = {"multi-user.target", "default.target", "sockets.target", "timers.target"}
+_ON_REQUEST = {"network-online.target", "time-sync.target", "time-set.target"}
+"""The targets that a boot reaches only if some service asks for them."""
+_SPANS_S = {"y": 31_557_600, "month": 2_629_800, "w": 604_800, "d": 86400, "h": 3600, "min": 60}
+_SPANS_S |= {"s": 1}
+
+
+@dataclass(frozen=True, slots=True)
+class _Clock:
+    """A host's Unix time, and its monotonic time if that is known."""
+
+    now: int
+    monotonic: float | None
+
+    def age_s(self, shown: Mapping[str, str], event: str) -> int | None:
+        """Return the time since an event. Without a battery, the wall clock jumps in each boot."""
+        at = _monotonic_s(shown, event)
+        if self.monotonic is None or not at:
+            return seconds_since(self.now, shown.get(f"{event}Timestamp", ""))
+        return max(int(self.monotonic - at), 0)
+
+    def next_s(self, shown: Mapping[str, str]) -> int | None:
+        """Return the time until a timer fires, by its calendar or by its monotonic clock."""
+        since_s = seconds_since(self.now, shown.get("NextElapseUSecRealtime", ""))
+        times = [] if since_s is None else [-since_s]
+        if spans := re.findall(r"([\d.]+)([a-z]+)", shown.get("NextElapseUSecMonotonic", "")):
+            at = sum(float(count) * _SPANS_S.get(unit, 0) for count, unit in spans)
+            times.append(0 if self.monotonic is None else int(at - self.monotonic))
+        return max(min(times), 0) if times else None
+
+
+def _monotonic_s(shown: Mapping[str, str], event: str) -> float:
+    return int(shown.get(f"{event}TimestampMonotonic") or 0) / 1e6
+
+
+def _read_clock(manager: Mapping[str, str], units: Sequence[Mapping[str, str]]) -> _Clock:
+    """Estimate the monotonic time from the uptime, and from both timestamps of the latest start.
+
+    The first is too high after a suspend, and the second if the clock was set since that start.
+    """
+    now, ticks = int(manager["Now"]), manager.get("Ticks", "")
+    estimates = [int(ticks) / 100] if ticks.isdecimal() else []
+    latest = max(units, key=lambda unit: _monotonic_s(unit, "ActiveEnter"))
+    age_s = seconds_since(now, latest.get("ActiveEnterTimestamp", ""))
+    if (started := _monotonic_s(latest, "ActiveEnter")) and age_s is not None and age_s >= 0:
+        estimates.append(started + age_s)
+    return _Clock(now, min(estimates, default=None))
+
+
+def _parse_unit(shown: Mapping[str, str], clock: _Clock) -> Unit:
+    checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
+    restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
+    source = shown.get("SourcePath", "")
+    return Unit(
+        active=shown["ActiveState"],
+        sub=shown["SubState"],
+        file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
+        type=shown.get("Type", ""),
+        aliases=tuple(name for name in listed_units(shown, "Names") if name != shown["Id"]),
+        triggers=listed_units(shown, "Triggers"),
+        wanted_by=listed_units(shown, "WantedBy", "RequiredBy"),
+        requires=tuple(
+            it
+            for it in listed_units(shown, "Requires", "BindsTo")
+            if it.endswith((".service", ".mount")) and it != "-.mount"
+        ),
+        listens=shown.get("Listen", "").split("\n")[-1].rpartition(" (")[0],
+        restarts=int(restarts) if restarts.isdecimal() else 0,
+        age_s=clock.age_s(shown, "ActiveEnter"),
+        ended_s=clock.age_s(shown, "InactiveEnter"),
+        queued=shown.get("Job", "") not in ("", "0"),
+        result=shown.get("Result", "") if has_failed else "",
+        attempt_s=clock.age_s(shown, "InactiveExit") if has_failed else None,
+        next_s=clock.next_s(shown),
+        quadlet=source if source.endswith((".container", ".kube", ".pod")) else "",
+        skipped=checked and shown.get("ConditionResult") == "no",
+        is_invalid=shown["LoadState"] in ("bad-setting", "error"),
+        local=shown.get("FragmentPath", "").startswith("/etc/"),
+        never_fires=shown["SubState"] == "elapsed"
+        and shown.get("LastTriggerUSecMonotonic") == "0"
+        and not shown.get("TimersCalendar"),
+    )
+
+
+def _parse_packages(text: str) -> dict[str, str]:
+    """Map unit files to their packages, from the matching lines of dpkg's file lists."""
+    files = re.findall(r"([^/:]+)(?::\w+)?\.list:\S*/(\S+)", text)
+    return {unit: package for package, unit in files}
+
+
+def _parse_units(lines: Lines) -> Units:
+    manager, *shown = parse_blocks(lines)
+    if not shown:
+        raise Unknown("systemd lists no units")
+    clock, state = _read_clock(manager, shown), manager["SystemState"]
+    # systemd calls itself starting for as long as any job is queued, as in a restart loop.
+    targets = [it["ActiveState"] for it in shown if it["Id"].endswith(".target")]
+    shown = [it for it in shown if not it["Id"].endswith(".target")]
+    return Units(
+        state="running" if (state, targets) == ("starting", ["active"]) else state,
+        started=manager.get("UserspaceTimestampMonotonic", ""),
+        age_s=clock.age_s(manager, "Userspace") or 0,
+        installed=tuple(sorted({*manager.get("Files", "").split()})),
+        first_boot_only=tuple(manager.get("FirstBootOnly", "").split()),
+        stamped=tuple(manager.get("Stamped", "").split()),
+        packages=_parse_packages(manager.get("Packages", "")),
+        units={
+            it["Id"]: _parse_unit(it, clock)
+            for it in shown
+            if (it["LoadState"], it["ActiveState"]) != ("not-found", "inactive")
+        },
+    )
+
+
+def _parse_user_units(lines: Lines) -> dict[str, Units]:
+    _, *parts = re.split(r"(?m)^User=(.*)\n", "\n".join(lines))
+    return {
+        user: _parse_units(tuple(text.splitlines()))
+        for user, text in zip(parts[::2], parts[1::2], strict=True)
+    }
+
+
+def _compare_boots(comparison: Comparison, old: Units, new: Units) -> None:
+    if old.booting and old.age_s < LONGEST_BOOT_S:
+        text = "the earlier state was read while the system was still booting"
+        comparison.unread.append(Problem(part="units", text=text))
+    if comparison.booting:
+        comparison.add_pending("units", "the system is still booting")
+    elif new.state == "stopping":
+        comparison.add_pending("units", "the system is shutting down")
+    elif new.booting and not old.booting:
+        text = f"the boot has not finished after {new.age_s // 60} minutes"
+        comparison.add_loss("units", text, "systemctl list-jobs")
+    elif new.state == "maintenance" != old.state:
+        comparison.add_loss(
+            "units", "the system booted into emergency mode", "journalctl -b -p err"
+        )
+
+
+def _is_looping(unit: Unit, earlier: int = 0, span_s: float = 0.0) -> bool:
+    restarts = unit.restarts - earlier
+    if unit.sub.startswith("auto-restart"):
+        return restarts > 1
+    if unit.active == "activating":
+        return restarts >= LOOP
+    return Restarts(restarts, unit.age_s, span_s).is_loop
+
+
+def _restarts_by_habit(comparison: Comparison, was: Unit) -> bool:
+    return Restarts(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
+
+
+def should_stay_active(name: str, units: Mapping[str, Unit]) -> bool:
+    """Return whether an active unit is meant to stay active, rather than started on demand."""
+    unit = units[name]
+    if unit.file == "transient" or unit.type == "idle":
+        return False
+    if name.endswith(".mount"):
+        return unit.file in _ENABLED and bool(unit.wanted_by)
+    if unit.sub != "running" or not name.endswith(".service"):
+        return unit.file in _ENABLED or (name.endswith(".timer") and unit.file == "disabled")
+    if unit.file in (*_ENABLED, "masked"):
+        return True
+    if any(
+        it.endswith(".target") or (it in units and units[it].file in _ENABLED)
+        for it in unit.wanted_by
+    ):
+        return True
+    is_standalone = unit.local and not unit.wanted_by
+    return unit.type != "dbus" and (is_standalone or (unit.file == "disabled" and "@" not in name))
+
+
+def starts_only_masked_units(trigger: Unit, units: Mapping[str, Unit]) -> bool:
+    """Return whether a socket, timer or path is left over from a masked and stopped service."""
+    started = [units.get(name) for name in trigger.triggers]
+    return bool(started) and all(
+        unit is not None and unit.file == "masked" and not unit.is_up for unit in started
+    )
+
+
+def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
+    """Find an old unit in the new state: by name, by alias, or with another version in its name."""
+    if name in new:
+        return new[name]
+
+    def strip_version(text: str) -> str:
+        return text if "@" in text else re.sub(r"[\d.]*\d", "", text)
+
+    return next(
+        (
+            unit
+            for other, unit in new.items()
+            if name in unit.aliases
+            or (other not in old and strip_version(other) == strip_version(name))
+        ),
+        None,
+    )
+
+
+def _has_lost_packages(comparison: Comparison) -> bool:
+    """Return whether a package was removed, which may have taken its units with it."""
+    old, new = comparison.before.packages.value, comparison.after.packages.value
+    return bool(old and new and old.versions.keys() - new.versions.keys())
+
+
+def _compare_units(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> None:
+    new, triggers = after.units, after.triggers
+    for name, unit in sorted(new.items()):
+        was = next((old[it] for it in (name, *unit.aliases) if it in old), None)
+        if not SESSIONS.fullmatch(name) and unit.file != "transient":
+            _check_unit_health(comparison, name, was, unit, triggers.get(name, ""))
+    _add_ages(comparison, old, after)
+    ended = []
+    for name, was in sorted(old.items()):
+        if not was.is_up or _is_looping(was) or SESSIONS.fullmatch(name) or name in triggers:
+            continue
+        now = _find_renamed_unit(name, old, new)
+        if now is None and comparison.rebooted and _is_users_transient_timer(name, was):
+            text = f"{name} is gone: it was created with systemd-run, which a boot does not repeat"
+            fix = "if it is still needed, create a timer file for it and enable that"
+            comparison.add_warning("units", text, name, fix=fix)
+        if (now and now.active != "inactive") or not should_stay_active(name, old):
+            continue
+        if starts_only_masked_units(was, old):
+            continue
+        lasting = was.sub in ("running", "mounted")
+        installed = now is not None or after.is_installed(name)
+        retired = not installed and not _has_lost_packages(comparison)
+        skipped = name in after.stamped or (now is not None and now.skipped)
+        if name in after.first_boot_only or (not lasting and (retired or skipped)):
+            ended.append(name)
+        elif now is None and installed and not after.booting and _starts_in_every_boot(was):
+            # systemd keeps a unit loaded for as long as a loaded target wants it.
+            text = f"{name} no longer runs: its unit file is no longer enabled"
+            fix = f"systemctl enable --now -- {shlex.quote(name)}"
+            comparison.add_missing("units", text, fix, name, final=True)
+        elif lasting or not _is_unrequested(was, now):
+            _add_inactive_unit(comparison, name, was, now, _disabled_starter(was, old, new))
+    comparison.add_note("units that were retired or are now skipped", ended)
+
+
+def _starts_in_every_boot(unit: Unit) -> bool:
+    return unit.file == "enabled" and not _BOOT_TARGETS.isdisjoint(unit.wanted_by)
+
+
+def _is_unrequested(was: Unit, now: Unit | None) -> bool:
+    """Return whether a package's boot job was left out only because no service waits for it."""
+    is_enabled = (now or was).file in _ENABLED
+    return is_enabled and not was.local and bool(was.wanted_by) and {*was.wanted_by} <= _ON_REQUEST
+
+
+def _disabled_starter(was: Unit, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> str:
+    """Return a unit that pulls this one in, if all that do are disabled and have not started."""
+
+    def is_off(name: str) -> bool:
+        unit = new.get(name) or old.get(name)
+        is_idle = name not in new or new[name].active == "inactive"
+        return unit is not None and unit.file == "disabled" and is_idle
+
+    return was.wanted_by[0] if was.wanted_by and all(map(is_off, was.wanted_by)) else ""
+
+
+def _add_inactive_unit(
+    comparison: Comparison, name: str, was: Unit, now: Unit | None, starter: str
+) -> None:
+    """Record a unit that should be active. One that has not run in this boot may still start."""
+    file, quoted = (now or was).file, shlex.quote(name)
+    ended_s = now.ended_s if now else None
+    is_final, is_preventive = ended_s is not None and name.endswith(".service"), True
+    if file == "static" and was.local and not was.wanted_by:
+        text = f"{name} no longer runs: its unit file has no [Install] section"
+        operand = quote_units(name)
+        fix = f"systemctl add-wants multi-user.target {operand} && systemctl start {operand}"
+    elif file == "generated" and was.quadlet and not (now or was).wanted_by:
+        text, is_final = f"{name} no longer runs: {was.quadlet} has no WantedBy=", True
+        install = append_lines_command(was.quadlet, "[Install]", "WantedBy=default.target")
+        fix = chain(install, DAEMON_RELOAD_COMMAND, f"systemctl start -- {quoted}")
+    elif file in ("disabled", "masked") or (file == "enabled-runtime" and not (now or starter)):
+        text, is_final = f"{name} no longer runs: its unit file is {file}", True
+        unmask = f"systemctl unmask -- {quoted}" if file == "masked" else ""
+        fix = chain(unmask, f"systemctl enable --now -- {quoted}")
+    elif starter:
+        text, is_final = f"{name} no longer runs: {starter} starts it, and is disabled", True
+        fix = f"systemctl enable --now -- {shlex.quote(starter)}"
+    else:
+        text = f"{name} {'is no longer mounted' if name.endswith('.mount') else 'no longer runs'}"
+        fix, is_preventive = status_command(name), False
+        if now and now.is_invalid:
+            text, is_final = f"{text}: systemd rejects its unit file", True
+        if now and now.skipped:
+            text, is_final = f"{text}: a condition in its unit file is not met", True
+    is_final &= not (now and now.queued)
+    comparison.add_missing(
+        "units", text, fix, name, final=is_final, ended_s=ended_s, fix_is_preventive=is_preventive
+    )
+
+
+def _add_ages(comparison: Comparison, old: Mapping[str, Unit], after: Units) -> None:
+    """Record the age of each service that ran before, and is meant to keep running."""
+    scheduled = {name for name, by in after.triggers.items() if not by.endswith(".socket")}
+    for name, was in old.items():
+        if was.sub != "running" or not name.endswith(".service") or SESSIONS.fullmatch(name):
+            continue
+        if not should_stay_active(name, old) or (name in scheduled and was.file not in _ENABLED):
+            continue
+        if name == "ssh.service" and name in after.triggers and was.file not in _ENABLED:
+            continue  # this read's own login may have started it
+        now = _find_renamed_unit(name, old, after.units)
+        was_unsteady = _is_looping(was) or _restarts_by_habit(comparison, was)
+        if now and now.sub == "running" and now.age_s is not None and not was_unsteady:
+            comparison.ages[f"units/{name}"] = max(now.age_s, 0)
+
+
+def _is_users_transient_timer(name: str, unit: Unit) -> bool:
+    """Return whether a person has named a transient timer. Programs generate their names."""
+    is_generated = re.search(r"^(blackstart|run-)|[0-9a-f]{12}", name)
+    return name.endswith(".timer") and unit.file == "transient" and not is_generated
+
+
+def _check_unit_health(
+    comparison: Comparison, name: str, was: Unit | None, unit: Unit, trigger: str
+) -> None:
+    """Record a unit that has failed, is in a restart loop or is starting, unless it was before."""
+    if was and (was.active in ("failed", "activating") or _is_looping(was)):
+        return
+    earlier = (
+        was.restarts if was and not comparison.rebooted and was.restarts <= unit.restarts else 0
+    )
+    ran = was is not None and was.is_up
+    span_s = observed_s(comparison) if was and not _restarts_by_habit(comparison, was) else 0.0
+    restarts = Restarts(unit.restarts - earlier, unit.age_s, span_s)
+    if trigger.endswith(".timer") and not ran:
+        if unit.active == "failed":
+            add_failed_job(comparison, name, unit)
+    elif unit.active == "failed" and name.endswith(".automount"):
+        add_failed_automount(comparison, name, unit)
+    elif unit.active == "failed" and is_retried_on_access(comparison, unit, trigger):
+        comparison.notes.append(f"{name} failed during the fault; its next access mounts it again")
+    elif unit.active == "failed":
+        comparison.add_loss(
+            "units",
+            f"{name} has failed",
+            status_command(name),
+            name,
+            after="failed",
+            final=not (trigger or unit.queued),
+            ended_s=unit.ended_s,
+        )
+    elif unit.never_fires and was is not None and was.sub in ("waiting", "running"):
+        comparison.add_missing(
+            "units",
+            f"{name} is active but never fires: it needs a first trigger, such as OnBootSec=",
+            f"systemctl edit {quote_units(name)}",
+            name,
+        )
+    elif _is_looping(unit, earlier, span_s):
+        comparison.add_restart_loop(
+            "units",
+            f"{name} restarts in a loop ({unit.restarts} times)",
+            status_command(name),
+            name,
+        )
+    elif ran and unit.active in ("activating", "deactivating"):
+        comparison.add_pending("units", f"{name} is still {unit.active}", name)
+    elif unit.is_up and restarts.doubtful_s:
+        text, fix = f"{name} has just been restarted by systemd", status_command(name)
+        comparison.add_pending("units", text, name, fix=fix, due_s=restarts.doubtful_s)
+
+
+def _compare_system_units(comparison: Comparison, old: Units, new: Units) -> None:
+    _compare_boots(comparison, old, new)
+    _compare_units(comparison, old.units, new)
+
+
+def _compare_user_units(
+    comparison: Comparison, old: Mapping[str, Units], new: Mapping[str, Units]
+) -> None:
+    for user, was in old.items():
+        name = shlex.quote(user)
+        if user not in new:
+            text = f"the services of the user {user} no longer run"
+            fix = f"loginctl enable-linger {name}"
+            comparison.add_missing("user_units", text, fix, user, fix_is_preventive=True)
+            continue
+        own = Comparison(comparison.before, comparison.after, comparison.rules)
+        _compare_units(own, was.units, new[user])
+        for key, age_s in own.ages.items():
+            comparison.ages[f"user_units/{user}/{key.removeprefix('units/')}"] = age_s
+        for found, kept in (
+            (own.lost, comparison.lost),
+            (own.pending, comparison.pending),
+            (own.warnings, comparison.warnings),
+        ):
+            for problem in found:
+                is_advice = problem.fix.startswith("if ")
+                update = {
+                    "part": "user_units",
+                    "text": f"{problem.text} (a unit of the user {user})",
+                    "subject": f"{user}/{problem.subject}",
+                    "owner": problem.subject,
+                    "fix": problem.fix if is_advice else as_user(name, problem.fix),
+                }
+                kept.append(problem.model_copy(update=update))
+
+
+def _count_lasting(units: Units) -> int:
+    return sum(
+        unit.is_up and should_stay_active(name, units.units) and not SESSIONS.fullmatch(name)
+        for name, unit in units.units.items()
+    )
+
+
+def _units_section(selection: str = "") -> Section:
+    script = _SH("units", NO_SYSTEMD=NO_SYSTEMD) + selection + _SH("show", PROPERTIES=_PROPERTIES)
+    if not selection:
+        script = _SH("packages") + script
+    return shell_section("units", 60, script, source="systemctl show")
+
+
+def section_without_idle_units(earlier: Units | None) -> Section:
+    """Return a section that prints only the name and the state of most inactive units.
+
+    It keeps the details that a comparison with ``earlier`` uses: those of the units that were not
+    inactive then, and of the units that are related to these.
+    """
+    wanted = {
+        related
+        for name, unit in (earlier.units if earlier else {}).items()
+        if unit.active != "inactive"
+        for related in (name, *unit.wanted_by, *unit.requires, *unit.triggers)
+    }
+    return _units_section(_SH("omit_idle", WANTED=shlex.quote(f" {' '.join(sorted(wanted))} ")))
+
+
+UNITS = Subject(
+    "units",
+    "units",
+    _compare_system_units,
+    lambda output: _parse_units(output.lines("units")),
+    (_units_section(),),
+    counts=("unit", _count_lasting),
+    category=Category.UNITS,
+)
+USER_UNITS = Subject(
+    "user_units",
+    "units of users",
+    _compare_user_units,
+    lambda output: _parse_user_units(output.lines("user_units")),
+    (
+        only_if_path_exists(
+            shell_section(
+                "user_units",
+                60,
+                _SH("user_units", PROPERTIES=_PROPERTIES),
+                source="systemctl --user show",
+            ),
+            "/var/lib/systemd/linger",
+        ),
+    ),
+    counts=("unit", lambda users: sum(map(_count_lasting, users.values()))),
+    category=Category.UNITS,
+    traits=Trait.SECONDARY,
+)

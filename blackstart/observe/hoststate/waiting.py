@@ -1,0 +1,153 @@
+"""Read one host again and again, for as long as the rule in ``recovery`` asks for it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from math import inf
+from typing import NamedTuple
+
+from blackstart.errors import DriverError
+from blackstart.model.fixes import is_repair
+from blackstart.model.inventory import Inventory
+from blackstart.model.quantities import format_time_left
+from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.diagnosis import read_causes, with_diagnoses
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.outages import Reading
+from blackstart.observe.hoststate.read import StateReader
+from blackstart.observe.hoststate.recovery import (
+    Done,
+    Policy,
+    Read,
+    Sample,
+    Status,
+    certain_losses,
+    next_step,
+)
+
+LOGIN = "login"
+"""The item that is missing in a read that failed altogether."""
+
+
+def boot_budget_s(inventory: Inventory, host: str) -> float:
+    """Return the time within which a node or guest must be back."""
+    node = inventory.nodes.get(host)
+    return node.boot_budget if node else inventory.guests[host].budget
+
+
+def longest_wait_s(inventory: Inventory) -> float:
+    """Return the longest that a wait for any host of a site can last, without its reads."""
+    budgets = (boot_budget_s(inventory, host) for host in (*inventory.nodes, *inventory.guests))
+    policy = Policy(max(budgets, default=0.0), inventory.hold, inventory.settle)
+    return policy.deadline + policy.overtime_s
+
+
+class LoginLost(DriverError):
+    """A host could be read at first, and then not again before the end of the wait."""
+
+
+class TimedState(NamedTuple):
+    """A state, with the start and the end of its read."""
+
+    began: float
+    state: HostState
+    at: float
+
+
+@dataclass
+class HostWait:
+    """The wait for one host to return to the state ``before``.
+
+    Attributes:
+        assess: Compares a state with ``before``.
+        now: Returns the time on the clock of ``policy``.
+        readings: The reads that succeeded, from which ``outages`` computes recovery times.
+        outcome: The assessment of the latest read, or its error.
+        announce: Receives the text and the fix of each loss that is certain before the wait ends.
+    """
+
+    reader: StateReader
+    before: HostState
+    assess: Callable[[HostState], Assessment]
+    policy: Policy
+    now: Callable[[], float]
+    samples: list[Sample] = field(default_factory=list)
+    readings: list[Reading] = field(default_factory=list)
+    step: Read | Done = field(default=Read(-inf, -inf))
+    outcome: Assessment | DriverError = field(default_factory=lambda: DriverError("not read yet"))
+    announce: Callable[[str, str], None] | None = None
+    _announced: set[str] = field(default_factory=set)
+
+    def run(self, sleep: Callable[[float], None], report: Callable[[str], None]) -> Assessment:
+        """Wait for the result. Raises ``DriverError`` if the first read fails, or ``LoginLost``."""
+        self.add(self.read())
+        reported = ""
+        while isinstance(self.step, Read):
+            if (text := self.describe(with_time_left=False)) != reported:
+                report(f"waiting for {text}")
+                reported = text
+            sleep(max(self.step.at - self.now(), 0.0))
+            try:
+                self.add(self.read())
+            except DriverError as error:
+                self.add(error)
+        if isinstance(self.outcome, DriverError):
+            raise LoginLost(str(self.outcome)) from self.outcome
+        return self.outcome
+
+    def read(self) -> TimedState:
+        """Make the next read, for ``add``. Raises ``DriverError``."""
+        return TimedState(self.now(), self.reader.read(self.before, last=self._retries), self.now())
+
+    def add(self, read: TimedState | DriverError) -> None:
+        """Record the result of a read, and plan the next one."""
+        if isinstance(read, DriverError):
+            self.reader.runner.forget(self.reader.host)
+            self.outcome, now = read, self.now()
+            sample = Sample(now, now, {LOGIN: Status.MISSING}, has_retried=self._retries)
+        else:
+            self.outcome = self.assess(read.state)
+            sample = self.outcome.sample(read.began, read.at, has_retried=self._retries)
+        self.samples.append(sample)
+        self.step = next_step(self.samples, self.policy)
+        if isinstance(self.step, Done) and self.step.restarting and isinstance(read, TimedState):
+            self.outcome = self.assess(read.state.with_restarting(self.step.restarting))
+        if isinstance(self.outcome, Assessment):
+            self.readings.append(Reading(sample.began, sample.at, self.outcome))
+            if isinstance(self.step, Read):
+                self._announce_certain_losses(self.outcome)
+
+    def _announce_certain_losses(self, result: Assessment) -> None:
+        new = certain_losses(self.samples, self.policy) - self._announced
+        self._announced |= new
+        if self.announce is None or not new:
+            return
+        losses = tuple(loss for loss in result.losses if loss.problem.key in new)
+        result = replace(result, losses=losses)
+        has_fixes = all(is_repair(loss.problem.fix) for loss in losses)
+        result = with_diagnoses(result) if has_fixes else read_causes(self.reader.runner, result)
+        for loss in result.losses:
+            self.announce(f"lost on {result.host}: {loss.explanation}", loss.problem.fix)
+
+    @property
+    def _retries(self) -> bool:
+        return isinstance(self.step, Read) and self.step.retries
+
+    def describe(self, *, with_time_left: bool = True) -> str:
+        """Return what is awaited, to follow the words "waiting for"; nothing once it is decided."""
+        if isinstance(self.step, Done):
+            return ""
+        host = self.reader.host
+        left = f" ({format_time_left(self.step.until - self.now())})" if with_time_left else ""
+        if isinstance(self.outcome, DriverError):
+            return f"a login to {host}{left}: {self.outcome}"
+        certain = certain_losses(self.samples, self.policy) if self.samples else set()
+        if awaited := [own for own, _ in self.outcome.awaited if own.key not in certain]:
+            items = dict.fromkeys(owner_of(problem) or problem.key for problem in awaited)
+            return f"{join_first_names(items, 3)} on {host}{left}: {awaited[0].text}"
+        if certain:
+            return f"the other services on {host} to stay healthy{left}"
+        return f"{host} to stay healthy for the hold time{left}"

@@ -1,0 +1,52 @@
+"""Read the monitors until their comparison is final."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+
+from blackstart.drivers.base import Clock
+from blackstart.model.monitor_results import MonitorResults
+from blackstart.model.quantities import format_time_left
+from blackstart.observe.monitors.baseline import Baseline
+from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, Outage, compare
+from blackstart.observe.monitors.model import Snapshot
+from blackstart.observe.monitors.reader import MonitorReader
+
+FIRST_PAUSE_S, MAX_PAUSE_S = 1.0, 8.0
+REPORT_S = 30.0
+
+
+def wait_for_monitors(  # noqa: PLR0913
+    reader: MonitorReader,
+    before: Baseline,
+    outage: Outage,
+    *,
+    clock: Clock,
+    report: Callable[[str], None],
+    previous: Iterable[Snapshot] = (),
+) -> tuple[MonitorResults, list[Snapshot]]:
+    """Return the final comparison, and the snapshots from which it was made."""
+    if outage.losses:  # the verdict is known, so wait only for the next samples
+        limit = max(outage.recovered_at + UNTIMED_WAIT_S, clock.wall())
+        outage = replace(outage, deadline=min(outage.deadline, limit))
+    servers = [baseline.server for baseline in before.servers if not baseline.problem]
+    latest = {str(snapshot.server): snapshot for snapshot in previous if not snapshot.error}
+    began_at, reported_at, pause_s = clock.wall(), 0.0, FIRST_PAUSE_S
+    while True:
+        snapshots = reader.read(servers, latest.values(), outage.began_at)
+        for snapshot in snapshots:
+            name = str(snapshot.server)
+            if snapshot.error:
+                snapshot.first_read_at = max(began_at, latest[name].at if name in latest else 0.0)
+            else:
+                latest[name] = snapshot
+        results, awaited = compare(before, snapshots, outage)
+        if not awaited:
+            return results, snapshots
+        if clock.wall() - reported_at >= REPORT_S:
+            reported_at = clock.wall()
+            left = format_time_left(outage.deadline - reported_at)
+            report(f"monitors: waiting for {awaited[0]} ({left})")
+        clock.sleep(pause_s)
+        pause_s = min(1.5 * pause_s, MAX_PAUSE_S)

@@ -1,0 +1,80 @@
+"""Probes for hosts behind a jump host, which ICMP and direct connections do not reach."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+
+from blackstart.drivers.base import CommandRunner, Tunnel
+from blackstart.drivers.ssh.link import ForwardingRefused
+from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
+from blackstart.observe.probes.base import ProbeResult
+from blackstart.pace import paced
+
+MAX_RATE_HZ = 1.0
+LOGIN_S = paced(15.0)
+"""The time for a new connection, even if the result is late; a booting host is slow."""
+ROUND_TRIP_S = paced(3.0)
+_NOT_FOUND = 127
+
+
+@dataclass(slots=True)
+class BlockingProbe:
+    """A probe that runs a blocking request in its own thread, one request at a time."""
+
+    name: str
+    subject: str
+    kind: str
+    request: Callable[[], ProbeResult]
+    timeout_s: float
+    max_rate_hz: float | None = MAX_RATE_HZ
+    _thread: ThreadPoolExecutor = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
+
+    async def probe_once(self) -> ProbeResult:
+        """Send one request. Raises ``ProbeBroken`` if the jump host does not forward it."""
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                return await asyncio.get_running_loop().run_in_executor(self._thread, self.request)
+        except TimeoutError:
+            return ProbeResult(False, f"no answer within {self.timeout_s:g} s")
+        except (DriverError, OSError) as error:
+            return failure_from_tunnel(error)
+
+    async def close(self) -> None:
+        """Drop waiting requests; a running one ends by its own timeout."""
+        self._thread.shutdown(wait=False, cancel_futures=True)
+
+
+def failure_from_tunnel(error: Exception) -> ProbeResult:
+    """Convert an error to a failed result. Raises ``ProbeBroken`` for the jump host's own."""
+    is_target = isinstance(error, Unreachable | TimedOut) or not isinstance(error, DriverError)
+    if isinstance(error, ForwardingRefused) or not is_target:
+        raise ProbeBroken(str(error)) from error
+    return ProbeResult(False, str(error) or type(error).__name__)
+
+
+def run_true(runner: CommandRunner, host: str) -> ProbeResult:
+    """Test whether a host runs a command."""
+    result = runner.run(host, "true", timeout_s=LOGIN_S)
+    return ProbeResult(result.ok, "" if result.ok else result.stderr.strip())
+
+
+def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) -> ProbeResult:
+    """Ping a guest that has no login from its node."""
+    command = f"ping -n -q -c 1 -W {math.ceil(timeout_s)} {address}"
+    result = runner.run(node, command, timeout_s=timeout_s + LOGIN_S)
+    if result.exit_code == _NOT_FOUND:
+        raise ProbeBroken(f"{node} needs ping to probe its guests: apt install iputils-ping")
+    return ProbeResult(result.ok, "" if result.ok else f"no reply to a ping from {node}")
+
+
+def connect_through_tunnel(tunnel: Tunnel, port: int, timeout_s: float) -> ProbeResult:
+    """Test whether a port accepts a connection from the jump host."""
+    tunnel(port, timeout_s).close()
+    return ProbeResult(True)

@@ -1,0 +1,181 @@
+"""Build the probes for an inventory."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+from pathlib import Path
+from types import MappingProxyType
+from urllib.parse import urlsplit
+
+from blackstart.drivers.base import CommandRunner, Tunnel
+from blackstart.drivers.dhcp.client import Wire
+from blackstart.model.differences import tolerates
+from blackstart.model.families import endpoint_parts
+from blackstart.model.inventory import Inventory, SshAccess
+from blackstart.model.maas_facts import RackController
+from blackstart.model.subjects import MAAS_API, mounts_to_probe, subject
+from blackstart.observe.probes import icmp, jump, maas
+from blackstart.observe.probes.base import Probe, ProbeResult
+from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
+from blackstart.observe.probes.dns import MAX_QUERIES_HZ, DnsProbe
+from blackstart.observe.probes.http import HttpProbe, create_tls_context
+from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.observe.probes.jump import BlockingProbe
+from blackstart.observe.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
+from blackstart.observe.probes.tcp import TcpProbe
+
+ResolvePath = Callable[[str], Path]
+"""A callable that resolves an inventory reference (``file:``, ``rack:``) to a path."""
+
+
+def probes_for(
+    inventory: Inventory,
+    resolve_path: ResolvePath,
+    runner: CommandRunner,
+    tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
+    maas_controllers: Callable[[], Iterable[RackController]] | None = None,
+) -> list[Probe]:
+    """Build the probes for all declared nodes, guests, servers, services and mounts.
+
+    Guests that are declared as off are left out. ``runner`` tests mounts on their hosts. Addresses
+    in ``tunnels`` are probed through their jump hosts. Raises ``UsageError`` for a service on an
+    ssh port and for an unreadable CA.
+    """
+    return [
+        *_host_probes(inventory, runner, tunnels),
+        *_dns_probes(inventory, tunnels),
+        *_dhcp_probes(inventory),
+        *([_maas_probe(inventory, maas_controllers)] if maas_controllers else []),
+        *_service_probes(inventory, resolve_path, tunnels),
+        *_mount_probes(inventory, runner),
+    ]
+
+
+def _host_probes(
+    inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
+) -> Iterator[Probe]:
+    sockets, may_ping = EchoSocket(), icmp.may_ping()
+    timeout_s = inventory.probing.timeout
+    hosts = [(subject("node", name), name, it.address) for name, it in inventory.nodes.items()]
+    guests = inventory.guests
+    hosts += [
+        (subject("guest", name), name, it.address) for name, it in guests.items() if it.running
+    ]
+    for full_name, name, address in hosts:
+        # A host behind a forwarded local port: a ping would be answered by this computer.
+        is_forwarded = address.is_loopback and inventory.ssh_of(name) is not None
+        needs_ssh = not may_ping and can_probe_over_ssh(inventory, name)
+        if str(address) not in tunnels and not is_forwarded and not needs_ssh:
+            yield IcmpProbe(f"icmp {name}", full_name, str(address), timeout_s, sockets)
+            continue
+        kind, request = "ssh", partial(jump.run_true, runner, name)
+        if inventory.ssh_of(name) is None:
+            node = guests[name].node
+            kind, request = "icmp", partial(jump.ping_from, runner, node, str(address), timeout_s)
+        yield BlockingProbe(
+            f"{kind} {name}", full_name, kind, request, timeout_s + jump.ROUND_TRIP_S
+        )
+
+
+def can_probe_over_ssh(inventory: Inventory, host: str) -> bool:
+    """Return whether a host has a login, or is the guest of a node that has one."""
+    guest = inventory.guests.get(host)
+    return bool(inventory.ssh_of(host) or (guest and inventory.ssh_of(guest.node)))
+
+
+def _dns_probes(inventory: Inventory, tunnels: Mapping[str, Tunnel]) -> Iterator[Probe]:
+    if inventory.dns is None or not inventory.dns.names:
+        return
+    names = {
+        name: frozenset(str(address) for address in declared.addresses)
+        for name, declared in inventory.dns.names.items()
+    }
+    # Two entries may be one machine, and then share its limit.
+    shared_by = Counter(server.address for server in inventory.dns.servers.values())
+    for name, server in inventory.dns.servers.items():
+        yield DnsProbe(
+            f"dns {name}",
+            subject("dns", name),
+            str(server.address),
+            names,
+            inventory.probing.timeout,
+            max_rate_hz=MAX_QUERIES_HZ / shared_by[server.address],
+            tunnel=tunnels.get(str(server.address)),
+        )
+
+
+def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
+    rate_hz = RACK_DISCOVERS_HZ if inventory.rack else MAX_DISCOVERS_HZ
+    shared_by = Counter(server.interface for server in inventory.dhcp.values())
+    for name, server in inventory.dhcp.items():
+        yield DhcpProbe(
+            f"dhcp {name}",
+            subject("dhcp", name),
+            Wire(server.interface),
+            server.address,
+            inventory.probing.timeout,
+            max_rate_hz=rate_hz / shared_by[server.interface],
+        )
+
+
+def _maas_probe(inventory: Inventory, read: Callable[[], Iterable[RackController]]) -> Probe:
+    request = maas.MaasRequest(read, partial(tolerates, inventory, time.time()))
+    timeout_s = max(maas.TIMEOUT_S, inventory.probing.timeout)
+    return BlockingProbe("maas api", MAAS_API, "maas", request, timeout_s, maas.MAX_REQUESTS_HZ)
+
+
+def _service_probes(
+    inventory: Inventory, resolve_path: ResolvePath, tunnels: Mapping[str, Tunnel]
+) -> Iterator[Probe]:
+    timeout_s = inventory.probing.timeout
+    ssh_ports = _ssh_ports(inventory)
+    for name, service in inventory.services.items():
+        full_name = subject("service", name)
+        if service.tcp is not None:
+            host, port = endpoint_parts(service.tcp)
+            # Always construct it, because the constructor rejects ssh ports.
+            probe: Probe = TcpProbe(f"tcp {name}", full_name, host, port, timeout_s, ssh_ports)
+            if host in tunnels:
+                probe = _via_jump_host(
+                    probe, partial(jump.connect_through_tunnel, tunnels[host], port, timeout_s)
+                )
+            yield probe
+        if service.http is not None:
+            url, status = service.http, service.expect_status
+            tls = create_tls_context(resolve_path(service.ca) if service.ca is not None else None)
+            http = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)
+            if tunnel := tunnels.get(urlsplit(url).hostname or ""):
+                http.tunnel, http.max_rate_hz = tunnel, jump.MAX_RATE_HZ
+                http.timeout_s += jump.ROUND_TRIP_S
+            yield http
+
+
+def _via_jump_host(probe: Probe, request: Callable[[], ProbeResult]) -> Probe:
+    """Return a probe of the same name and subject that sends ``request`` through a jump host."""
+    timeout_s = probe.timeout_s + jump.ROUND_TRIP_S
+    return BlockingProbe(probe.name, probe.subject, probe.kind, request, timeout_s)
+
+
+def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
+    mounts = mounts_to_probe(inventory)
+    rate_hz = RACK_QUESTIONS_HZ if inventory.rack else MAX_QUESTIONS_HZ
+    shared_by = Counter(mount.host for mount in mounts.values())
+    for name, mount in mounts.items():
+        yield MountProbe(
+            f"mount {name}",
+            subject("mount", name),
+            runner,
+            mount.host,
+            mount.path,
+            bound_s=math.ceil(inventory.probing.timeout),
+            max_rate_hz=rate_hz / shared_by[mount.host],
+        )
+
+
+def _ssh_ports(inventory: Inventory) -> frozenset[int]:
+    declared = (inventory.ssh, *(node.ssh for node in inventory.nodes.values()))
+    return frozenset(access.port for access in declared if isinstance(access, SshAccess))

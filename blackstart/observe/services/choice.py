@@ -1,0 +1,258 @@
+"""Resolve the names in ``units:``, and decide which services ``all`` stands for."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+
+from blackstart.model.fault_parameters import ALL
+from blackstart.model.fault_table import kind_of
+from blackstart.model.service_target import ServiceTarget
+from blackstart.observe.services import names
+from blackstart.observe.services.effects import (
+    JOB,
+    REMOVED,
+    stopped_wants,
+    taken_along,
+    why_not_restorable,
+)
+from blackstart.observe.services.model import HostServices, Service, key_of
+from blackstart.observe.services.protected import (
+    holds_containers,
+    is_database,
+    protected_class,
+)
+
+KILL, STOP = "service-kill", "service-stop"
+UNIDENTIFIED = "not all of its processes could be identified"
+EXCLUDED = "in `exclude_units:`"
+NO_PROCESS = "no lasting process"
+UNLISTED = (NO_PROCESS, names.SYSTEM)
+"""The reasons that apply to dozens of units on every host, which reports only count."""
+
+
+@dataclass(slots=True)
+class Choice:
+    """The services of one host that ``units:`` selects for a fault.
+
+    Attributes:
+        omitted: The reason for each running service that ``all`` leaves out.
+        errors: A message for each name that selects nothing.
+        unmatched_exclusions: The names in ``exclude_units:`` that match nothing on the host.
+    """
+
+    chosen: list[Service] = field(default_factory=list)
+    omitted: dict[Service, str] = field(default_factory=dict)
+    errors: dict[str, str] = field(default_factory=dict)
+    unmatched_exclusions: list[str] = field(default_factory=list)
+
+
+def choose(
+    services: HostServices, units: Collection[str], fault: str, excluded: Collection[str] = ()
+) -> Choice:
+    """Return the services that these names, which may include ``all``, select for a fault."""
+    unmatched = [name for name in excluded if not find_excluded(services, name)]
+    choice, named = Choice(unmatched_exclusions=unmatched), []
+    for name in (name for name in units if name != ALL):
+        matching = resolve(services, name)
+        if not matching:
+            choice.errors[name] = _describe_missing(services, name)
+        for service in matching:
+            if obstacle := _obstacle(service, fault):
+                problem = f"{fault} cannot be drilled on {service.name} of {services.host}"
+                choice.errors[name] = f"{problem} ({obstacle}); remove it from `units:`"
+            else:
+                named.append(service)
+    for service in services.running if ALL in units else ():
+        reason = None if service in named else why_omitted(services, service, fault, excluded)
+        if reason is None:
+            named.append(service)
+        else:
+            choice.omitted[service] = reason
+    choice.chosen = [service for service in services.running if service in named]
+    return choice
+
+
+def resolve(services: HostServices, name: str) -> list[Service]:
+    """Return the running services that a name stands for.
+
+    A container's exact name comes before a unit's name without ``.service``. An umbrella such as
+    ``postgresql.service`` stands for its instances.
+    """
+    if container := services.by_key.get(key_of(name, "container")):
+        return [container]
+    for service in services.running:
+        if service.kind == "unit" and {name, f"{name}.service"} & {service.name, *service.aliases}:
+            return _instances(services, service) or [service]
+    return []
+
+
+def _instances(services: HostServices, umbrella: Service) -> list[Service]:
+    if umbrella.has_main_process:
+        return []
+    return [
+        service
+        for service in services.running
+        if service.key in umbrella.dependents and service.name.startswith(f"{umbrella.short_name}@")
+    ]
+
+
+def _describe_missing(services: HostServices, name: str) -> str:
+    host = services.host
+    unit = services.by_key.get(name) or services.by_key.get(f"{name}.service")
+    if unit is not None and not unit.is_running:
+        return f"{unit.name} is {unit.state} on {host}; start it, or remove it from `units:`"
+    running = [
+        services.consent_name(service)
+        for service in services.running
+        if service.programs and service.manager != "podman"
+    ]
+    similar = get_close_matches(name.removesuffix(".service"), running, cutoff=0.5)
+    usual = [services.consent_name(service) for service in choose(services, [ALL], "").chosen]
+    text = f"no service or Docker container named {name} is running on {host}"
+    if similar:
+        text += f"; did you mean {' or '.join(similar)}?"
+    elif usual:
+        text += f"; it runs {', '.join(usual)}"
+    if any(
+        "conmon" in service.programs or service.manager == "podman"
+        for service in services.by_key.values()
+    ):
+        text += " (for a Podman container, name the systemd unit that runs it)"
+    return text
+
+
+def _obstacle(service: Service, fault: str) -> str | None:
+    """Return why a fault cannot be drilled on a service, even if that is named."""
+    if service.is_temporary:
+        return REMOVED
+    if service.name.startswith("blackstart-"):
+        return names.SYSTEM
+    if _kills(fault) and not (service.has_main_process if fault == KILL else service.programs):
+        return "no main process" if service.programs else NO_PROCESS
+    if _kills(fault) and service.starts_on_demand:
+        return "starts on demand"
+    if not _kills(fault) and service.refuses_stop:
+        return "refuses a manual stop"
+    return None
+
+
+def why_omitted(
+    services: HostServices, service: Service, fault: str, excluded: Collection[str] = ()
+) -> str | None:
+    """Return why ``all`` does not include a running service for a fault, or ``None`` if it does."""
+    if not service.programs and service.kind == "unit":
+        return NO_PROCESS
+    if service.controller:
+        return f"controlled by the cluster manager {service.controller}"
+    if service.runner:
+        return f"controlled by {service.runner}"
+    if reason := protected_class(service) or _obstacle(service, fault):
+        return reason
+    if reason := _why_excluded(services, service, excluded):
+        return reason
+    reasons = {
+        "Podman container without a unit": service.manager == "podman",
+        UNIDENTIFIED: service.has_unknown_container or not service.programs,
+        "oneshot": service.is_oneshot,
+        JOB: service.is_job,
+        "privileged container": service.is_privileged,
+        "holds containers, which may be databases": _kills(fault) and holds_containers(service),
+        "database": _kills(fault) and is_database(service),
+    }
+    if fault == STOP:
+        paths = (name for name in service.triggers if name.endswith(".path"))
+        reasons["started by a path unit"] = any(paths)
+    for other in taken_along(services, service, worst_case=True):
+        label = _why_spared(services, other, fault)
+        reasons[f"takes down {other.short_name}: {label}"] = label is not None
+    for name in stopped_wants(services, (service, *taken_along(services, service))):
+        reasons[f"would start the stopped {name}"] = True
+    return next((reason for reason, applies in reasons.items() if applies), None)
+
+
+def _why_spared(services: HostServices, service: Service, fault: str) -> str | None:
+    """Return why ``all`` does not allow a service to go down together with another."""
+    reasons = {
+        REMOVED: service.is_temporary and service.manager == "docker",
+        UNIDENTIFIED: service.has_unknown_container,
+        "privileged container": service.is_privileged and service.manager == "podman",
+        "database": _kills(fault) and (is_database(service) or holds_containers(service)),
+    }
+    return (
+        protected_class(service)
+        or why_not_restorable(services, service)
+        or next((reason for reason, applies in reasons.items() if applies), None)
+    )
+
+
+def _why_excluded(
+    services: HostServices, service: Service, excluded: Collection[str]
+) -> str | None:
+    """Return how ``exclude_units:`` spares a service, or one that goes down with it."""
+    for name in excluded:
+        matching = find_excluded(services, name)
+        if service in matching:
+            return EXCLUDED
+        if not matching and get_close_matches(name, (service.name, service.short_name), cutoff=0.8):
+            return f"similar to the excluded name {name}, which matches nothing"
+        for other in taken_along(services, service):
+            if other in matching:
+                return f"takes down {other.short_name}: {EXCLUDED}"
+    return None
+
+
+def find_excluded(services: HostServices, name: str) -> list[Service]:
+    """Return every unit and container that a name in ``exclude_units:`` could mean."""
+    same = (item for item in services.by_key.values() if name in (item.name, item.short_name))
+    return [*same, *resolve(services, name), *resolve(services, f"{name}.service")]
+
+
+def _kills(fault: str) -> bool:
+    return fault == KILL or kind_of(fault).kills
+
+
+def missing_consent(
+    services: HostServices,
+    units: Collection[str],
+    fault: str,
+    target: ServiceTarget,
+    excluded: Collection[str] = (),
+) -> tuple[str, tuple[str, ...]] | None:
+    """Return why ``units`` does not allow a fault on a service, and the names that would.
+
+    A named service is allowed unless it takes down a protected one of another class without a name.
+    """
+    service = services.by_key.get(target.key)
+    if service is None or not service.is_running:
+        return _describe_missing(services, target.name), ()
+    if obstacle := _obstacle(service, fault) or _why_excluded(services, service, excluded):
+        return f"{fault} cannot be drilled on {service.name} ({obstacle})", ()
+    named = [match for name in units if name != ALL for match in resolve(services, name)]
+    # Naming a unit includes the Podman containers that it runs, which cannot be named themselves.
+    named += (
+        other
+        for other in services.running
+        if other.manager == "podman" and any(other.key in unit.dependents for unit in named)
+    )
+    own = (None, protected_class(service))
+    unnamed = [
+        other
+        for other in taken_along(services, service, worst_case=True)
+        if protected_class(other) not in own and other not in named
+    ]
+    needed = tuple(services.consent_name(other) for other in unnamed if other in services.running)
+    if service not in named:
+        reason = why_omitted(services, service, fault) if ALL in units else ""
+        if reason is None:
+            return None
+        problem = f"`units: all` omits {service.name} ({protected_class(service) or reason})"
+        return (
+            problem if reason else f"`units:` does not name {service.name}",
+            (services.consent_name(service), *needed),
+        )
+    if not unnamed:
+        return None
+    others = ", ".join(f"{other.name} ({protected_class(other)})" for other in unnamed)
+    return f"{service.name} would take down {others}", needed if len(needed) == len(unnamed) else ()

@@ -1,0 +1,69 @@
+"""Find what goes down with a service, and whether an undo could bring that back."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from blackstart.model.service_target import service_key
+from blackstart.observe.services import names
+from blackstart.observe.services.model import HostServices, Service
+from blackstart.observe.services.protected import holds_containers
+
+REMOVED = "removed when it stops"
+JOB = "one-off job"
+
+
+def taken_along(
+    services: HostServices, service: Service, *, worst_case: bool = False
+) -> Iterator[Service]:
+    """Yield whatever else runs, and may go down with a service.
+
+    With ``worst_case``, every unit with an engine's client counts as able to stop any Docker
+    container, even if its own containers are known.
+    """
+    waiting = [service.key]
+    for key in waiting:  # grows during the loop
+        current = services.by_key.get(key)
+        if current is None:
+            continue
+        if key != service.key and (current.is_running or current.state == "paused"):
+            yield current
+        further = [*current.dependents]
+        # A stop includes the service's sockets, and so whatever requires those.
+        for trigger in filter(None, map(services.by_key.get, current.triggers)):
+            further += trigger.dependents
+        is_engine = current.is_running and holds_containers(current)
+        if is_engine and (worst_case or not _has_known_containers(services, current)):
+            further += (other.key for other in services.by_key.values() if _needs_engine(other))
+        waiting += (name for name in dict.fromkeys(further) if name not in waiting)
+
+
+def _has_known_containers(services: HostServices, unit: Service) -> bool:
+    is_runner = any(other.runner == unit.key for other in services.by_key.values())
+    return is_runner or "podman" in unit.programs
+
+
+def _needs_engine(service: Service) -> bool:
+    return service.manager == "docker" or "kubelet" in service.programs
+
+
+def stopped_wants(services: HostServices, restarted: Iterable[Service]) -> list[str]:
+    """Return the stopped units that systemd would start together with these services."""
+    wanted = {name for service in restarted for name in service.wants}
+    return [key for key, unit in services.by_key.items() if key in wanted and unit.was_stopped]
+
+
+def why_not_restorable(services: HostServices, service: Service) -> str | None:
+    """Return why an undo cannot or must not start a service that went down with another."""
+    if service.kind == "unit" and service.name.endswith((".target", ".path")):
+        return names.SYSTEM
+    parents = (services.by_key[service_key(name, service.manager)] for _, name in service.joins)
+    loses_parent = any(parent.is_temporary for parent in parents)
+    reasons = {
+        f"controlled by {service.controller}": bool(service.controller),
+        REMOVED: service.is_temporary and not service.runner,
+        JOB: service.is_job,
+        "paused": service.state == "paused",
+        "joined to a container that is replaced": loses_parent and not service.runner,
+    }
+    return next((reason for reason, applies in reasons.items() if applies), None)

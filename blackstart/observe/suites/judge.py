@@ -1,0 +1,62 @@
+"""Decide whether a suite shows a steady state, and whether it shows a recovery."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.observe.suites.model import Outcome, Result, SuiteRun
+
+NAME = "testinfra"
+
+
+def steady_state_problems(run: SuiteRun) -> list[str]:
+    """Return why a run cannot serve as a baseline; an empty list if it can."""
+    problems = [
+        f"{it.test} does not pass: {it.message}"
+        for it in run.results
+        if it.outcome in (Outcome.FAILED, Outcome.UNPROVEN)
+    ]
+    if run.error:
+        return [f"{run.suite}: {run.error}", *problems]
+    if not problems and not run.count(Outcome.PASSED):
+        reason = "every test was skipped" if run.results else "no test was collected"
+        return [f"{run.suite}: {reason}, so the suite proves nothing"]
+    return problems
+
+
+def judge_recovery(
+    before: SuiteRun, after: SuiteRun, selected_by: tuple[str, ...] = ()
+) -> tuple[Judgement, ...]:
+    """Return a judgement for each test, with its ID as the target.
+
+    A test that passed before and is now skipped or missing is unproven. One that did not pass
+    before and is skipped now gets no judgement. A failure has ``selected_by`` as its evidence.
+    """
+    return tuple(
+        Judgement(
+            name=NAME,
+            target=target,
+            verdict=verdict,
+            reason=reason,
+            evidence=selected_by if verdict is Verdict.FAIL else (),
+        )
+        for target, verdict, reason in _compare(before, after)
+    )
+
+
+def _compare(before: SuiteRun, after: SuiteRun) -> Iterator[tuple[str, Verdict, str]]:
+    if after.error:
+        yield after.suite, Verdict.UNPROVEN, after.error
+    passed = {it.test for it in before.results if it.outcome is Outcome.PASSED}
+    missing = {test: Result(test, Outcome.UNPROVEN, "it was not collected") for test in passed}
+    for test, now in sorted((missing | {it.test: it for it in after.results}).items()):
+        if now.outcome is Outcome.PASSED:
+            yield test, Verdict.PASS, "passes after the fault"
+        elif now.outcome is Outcome.FAILED:
+            start = "no longer passes" if test in passed else "fails after the fault"
+            yield test, Verdict.FAIL, f"{start}: {now.message}"
+        elif now.outcome is Outcome.UNPROVEN:
+            yield test, Verdict.UNPROVEN, f"has no result after the fault: {now.message}"
+        elif test in passed:
+            yield test, Verdict.UNPROVEN, f"passed before the fault, but is skipped: {now.message}"

@@ -1,0 +1,5 @@
+"""Entry point for ``python -m blackstart.rack``, which runs only the rack's commands."""
+
+from blackstart.practice.rack.cli import rack
+
+rack(prog_name="blackstart rack")

@@ -1,0 +1,116 @@
+"""Start the demo cluster, run ``blackstart drill`` on it, and say what to try next."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+from blackstart.errors import Refusal
+from blackstart.practice.rack import host, ssh, status
+from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, Defect
+from blackstart.practice.rack.demo.prefetch import installing_allure
+from blackstart.practice.rack.errors import HostError, MachineError
+from blackstart.practice.rack.home import cache
+from blackstart.practice.rack.location import RackLocation
+from blackstart.practice.rack.topology import DEMO
+from blackstart.reports.drill.summary import stored_summary
+from blackstart.runtime.invocation import DEFAULTS, module_command, program_command
+from blackstart.runtime.shipped import shipped_argument
+from blackstart.runtime.signals import run_forwarding_signals
+from blackstart.ui.console import Console
+from blackstart.ui.terminal import print_line
+
+PLANT_S = 120.0
+INTRODUCTION = {
+    "cluster": "the hypervisor pve1 with the guests maas and docker1, and the NAS nas1",
+    "real": "two QEMU machines with Linux and systemd; NFS, ISC dhcpd, BIND, corosync and Docker",
+    "stand-ins": "the APIs of Proxmox VE and MAAS, and the BMCs; the guests are systemd containers",
+    "asserts": "after each fault, guests boot, DNS resolves, containers run and addresses stay",
+}
+
+
+def run(defect: Defect | None, *, keep: bool) -> int:
+    """Run the four drills, or the one that detects ``defect``, and return the exit code."""
+    if obstacle := _find_obstacle():
+        return _simulate(obstacle)
+    host.require_root()
+    for label, text in INTRODUCTION.items():
+        _print(label, text)
+    host.make_directory_for_caller(cache())
+    location = RackLocation(DEMO.name)
+    with installing_allure(), location.running(keep=keep):
+        code = _drill_defect(defect) if defect else _drill(DRILLS)
+    if defect and location.is_up:
+        _print("next", f"{program_command()} rack reset  # remove the defect")
+    elif defect:
+        _print("next", f"{program_command()} verify root@HOST  # check a host of your own")
+    elif code == 0:
+        command = f"{program_command()} rack demo --defect autostart"
+        _print("next", f"{command}  # plant a defect, and watch a drill catch it")
+    return code
+
+
+def _find_obstacle() -> str | None:
+    """Return why this user cannot run the rack on this computer, with the remedy."""
+    if obstacle := host.find_obstacle():
+        return obstacle
+    try:
+        host.require_installable_packages()
+        host.ask_for_root()
+    except HostError as error:
+        return f"{error.problem}; {error.remedy}"
+    return None
+
+
+def _simulate(obstacle: str) -> int:
+    """Run the drills on an in-memory model, which proves nothing, and list the alternatives."""
+    _print("warning", f"the demo's virtual machines cannot run here: {obstacle}")
+    _print("", "running the same four drills on a simulated cluster instead")
+    _drill(DRILLS, "--simulated")
+    _print("UNPROVEN", f"no real drill ran: {obstacle}")
+    _print("next", f"{program_command()} verify localhost  # real, read-only checks; needs no root")
+    _print("", f"{program_command()} drill --simulated --each  # every kind of fault, simulated")
+    return Refusal.exit_code
+
+
+def _drill(tests: Sequence[str], *options: str) -> int:
+    inventory = f"--inventory={shipped_argument(INVENTORY)}"
+    python, *arguments = module_command("blackstart", "drill", inventory, *options)
+    if "SUDO_UID" in os.environ:  # root must not write bytecode into the caller's installation
+        arguments.insert(0, "-B")
+    return run_forwarding_signals([python, *arguments, *map(shipped_argument, tests)])
+
+
+def _drill_defect(defect: Defect) -> int:
+    """Plant a defect and run its drill. Raises ``MachineError`` unless the drill detects it."""
+    _print("defect", defect.description)
+    _print("", f"on {defect.host}: {defect.command}")
+    _plant(defect)
+    drills = Path(DEFAULTS["drills"])
+    earlier = set(drills.glob("*/summary.json"))
+    _drill([defect.drill])
+    summaries = (stored_summary(file.parent) for file in {*drills.glob("*/summary.json")} - earlier)
+    if not any(defect.is_detected_by(summary.invariants) for summary in summaries):
+        raise MachineError(
+            f"the drill did not report a failure of {defect.invariant} for {defect.culprit}",
+            "see its output above",
+        )
+    _print("caught", f"the drill failed as it should: {defect.description}")
+    return 0
+
+
+def _plant(defect: Defect) -> None:
+    rack, machine, guest = status.running_host(defect.host)
+    (script,) = ssh.guest_command(guest, [defect.command]) if guest else [defect.command]
+    try:
+        result = ssh.run(rack.home_directory(), machine.address, script, rack.slowness * PLANT_S)
+    except subprocess.TimeoutExpired as error:
+        raise MachineError(f"planting the defect on {defect.host} timed out") from error
+    if result.returncode != 0:
+        raise MachineError(f"could not plant the defect on {defect.host}: {result.stderr.strip()}")
+
+
+def _print(label: str, text: str) -> None:
+    print_line(Console(highlight=False), label, text, "bold")

@@ -1,0 +1,144 @@
+"""Switches one of the rack's machines on and off, by starting and killing its QEMU process."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Literal
+
+from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.qemu import Qemu
+from blackstart.practice.rack.qemu_command import Boot
+from blackstart.practice.rack.record import record_machine_process
+from blackstart.practice.rack.topology import Machine
+
+PowerState = Literal["On", "Off"]
+RestorePolicy = Literal["AlwaysOn", "AlwaysOff", "LastState"]
+POWER_CYCLE_OFF_S = 2.0
+RESTARTS = 3
+
+log = logging.getLogger(__name__)
+
+
+class MachinePower:
+    """The power control of one rack machine; it runs in the rack's controller process.
+
+    Calls are serialised. A machine is on exactly while its QEMU process runs, so one that shuts
+    itself down is off. If QEMU crashes, it is restarted up to three times, which looks like a short
+    power loss.
+    """
+
+    def __init__(self, machine: Machine, boot: Boot) -> None:
+        self.machine = machine
+        self.name = machine.name
+        self.restore_policy: RestorePolicy = "AlwaysOn"
+        self.swallow_next = False
+        self.crashes = 0
+        self._boot = boot
+        self._qemu: Qemu | None = None
+        self._lock = asyncio.Lock()
+        self._timer: asyncio.Task[None] | None = None
+        self._watch: asyncio.Task[None] | None = None
+
+    @property
+    def state(self) -> PowerState:
+        """The power state: ``On`` while the machine's QEMU process runs."""
+        return "On" if self._qemu is not None and self._qemu.alive else "Off"
+
+    @property
+    def pid(self) -> int | None:
+        """The process ID of QEMU, or ``None`` while the machine is off."""
+        return self._qemu.pid if self._qemu is not None and self._qemu.alive else None
+
+    async def on(self, *, load: bool = False) -> None:
+        """Switch the machine on unless it is on. With ``load``, restore its saved state, paused."""
+        async with self._lock:
+            await self._on(load=load)
+
+    async def off(self) -> None:
+        """Cut the power, at once and without any sync."""
+        async with self._lock:
+            self._cancel_timer()
+            await self._off()
+
+    async def cycle(self) -> None:
+        """Cut the power and switch on again after 2 s."""
+        async with self._lock:
+            self._cancel_timer()
+            await self._off()
+            await asyncio.sleep(POWER_CYCLE_OFF_S)
+            await self._on()
+
+    async def reset(self) -> None:
+        """Press the reset button: the processor restarts while the power stays on."""
+        await self._require_running().execute("system_reset")
+        log.info("%s: reset", self.name)
+
+    async def press_power_button(self) -> None:
+        """Press the power button briefly, which asks the machine to shut down through ACPI."""
+        await self._require_running().execute("system_powerdown")
+        log.info("%s: power button", self.name)
+
+    async def off_for(self, seconds: float) -> None:
+        """Cut the power, and switch the machine on again after ``seconds``."""
+        async with self._lock:
+            self._cancel_timer()
+            await self._off()
+            self._timer = asyncio.create_task(self._on_after(seconds))
+
+    async def stop(self) -> None:
+        """Pause the machine's processors, so that its state can be saved."""
+        await self._require_running().execute("stop")
+
+    async def save(self) -> None:
+        """Save the paused machine's state; see `Qemu.save`."""
+        await self._require_running().save()
+
+    async def resume(self) -> None:
+        """Resume the machine's processors."""
+        await self._require_running().execute("cont")
+
+    async def _on_after(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+        async with self._lock:
+            await self._on()
+
+    async def _on(self, *, load: bool = False) -> None:
+        if self.state == "On":
+            return
+        if self._qemu is not None:
+            await self._qemu.kill()
+        self._qemu = await Qemu.start(self.machine, self._boot, load=load)
+        record_machine_process(self.name, self._qemu.pid)
+        self._watch = asyncio.create_task(self._restart_after_crash(self._qemu))
+        log.info("%s: on, QEMU process %d%s", self.name, self._qemu.pid, " (saved)" * load)
+
+    async def _restart_after_crash(self, qemu: Qemu) -> None:
+        said = await qemu.crash()
+        async with self._lock:
+            if said is None or self._qemu is not qemu:
+                return
+            self.crashes += 1
+            log.error("%s: QEMU crashed: %s", self.name, said)
+            if self.crashes > RESTARTS:
+                return
+            try:
+                await self._on()
+            except MachineError as error:
+                log.error("%s", error)
+
+    async def _off(self) -> None:
+        if self._qemu is not None:
+            await self._qemu.kill()
+            self._qemu = None
+            log.info("%s: power cut", self.name)
+
+    def _require_running(self) -> Qemu:
+        if self._qemu is None or not self._qemu.alive:
+            raise MachineError(f"{self.name} is off")
+        return self._qemu
+
+    def _cancel_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None

@@ -1,0 +1,79 @@
+"""Measures how much slower than usual this computer runs a rack.
+
+There are two causes: a processor that emulates slowly, measured once by a boot of the rack's
+kernel, and other programs, measured whenever a rack starts. A processor benchmark is not enough:
+computers with equal results differ threefold here.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from pathlib import Path
+
+from blackstart import pace
+from blackstart.pace import VARIABLE
+from blackstart.practice.rack import kvm
+from blackstart.practice.rack.image import Image
+from blackstart.practice.rack.qemu_command import EMULATED
+from blackstart.practice.rack.topology import Topology
+
+USUAL_S = 3.5
+"""The CPU seconds of the test boot on the reference computer, for which all timeouts were chosen.
+"""
+LIMIT_S = 60.0
+SPIN_S = 0.5
+LEAST_CPU_SHARE = 0.625
+
+
+def slowness(image: Image, cache: Path, *, accelerated: bool) -> float:
+    """Return how many times slower than the reference computer this one runs a machine; at least 1.
+
+    ``BLACKSTART_SLOWNESS`` in the caller's environment overrides the measurement.
+    """
+    if VARIABLE in os.environ:
+        return pace.parse_slowness(os.environ[VARIABLE])
+    own = 1.0 if accelerated else max(_emulated_boot_seconds(image, cache) / USUAL_S, 1.0)
+    return own * measure_contention()
+
+
+def _emulated_boot_seconds(image: Image, cache: Path) -> float:
+    file = cache / "emulation.json"
+    known = kvm.load_measurement(file)
+    if known is None:
+        known = kvm.time_test_boot(image, EMULATED, LIMIT_S) or LIMIT_S
+        kvm.save_measurement(file, known)
+    return float(known)
+
+
+def measure_contention() -> float:
+    """Return the factor by which other programs slow this computer down; at least 1.
+
+    It is measured by loading every CPU for half a second and comparing the CPU time received.
+    """
+    count = os.cpu_count() or 1
+    words = ["timeout", f"{SPIN_S:g}", "sh", "-c", "while :; do :; done"]
+    before = kvm.children_cpu_seconds()
+    begun = time.monotonic()
+    spinning = [subprocess.Popen(words, stdin=subprocess.DEVNULL) for _ in range(count)]
+    for process in spinning:
+        process.wait()
+    given = kvm.children_cpu_seconds() - before
+    return max(count * (time.monotonic() - begun) / max(given, 0.01), 1.0)
+
+
+def has_cpus_for(topology: Topology) -> bool:
+    """Return whether the hypervisors' emulated CPUs can mostly run at the same time.
+
+    Otherwise those of one machine spend more time waiting for each other than working.
+    """
+    wanted = sum(machine.cpus for machine in topology.machines if topology.guests_of(machine.name))
+    return (os.cpu_count() or 1) / measure_contention() > LEAST_CPU_SHARE * wanted
+
+
+def slowness_notice(factor: float) -> str:
+    """Return a notice about a slow computer, or an empty string if its speed is about normal."""
+    if factor < 1.5:
+        return ""
+    return f"This computer is about {factor:.1f} times slower than usual: each step gets more time"

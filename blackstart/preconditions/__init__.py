@@ -1,6 +1,0 @@
-"""The conditions of the moment that drills and ``verify --before`` share. Everything here is pure.
-
-Each of ``work``, ``storage``, ``power``, ``locks`` and ``never_down`` returns its problems.
-The guards in ``safety.guards`` refuse a drill for these, and ``verification.preconditions`` turns
-them into findings. ``reach`` finds what depends on the machines that go down.
-"""

@@ -1,0 +1,23 @@
+"""Read the inputs of the boot graph from a site."""
+
+from __future__ import annotations
+
+from blackstart.drivers.base import Site
+from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.observe.collect.looking import FACTS, HOSTS, READINESS, require_snapshots
+from blackstart.predict.graph.builder import BootInputs, boot_inputs
+
+
+def boot_inputs_of(site: Site) -> BootInputs:
+    """Collect everything that the boot graph is built from.
+
+    Raises ``Unproven`` if a whole snapshot fails; any other gap is recorded in the result.
+    """
+    return boot_inputs_and_readiness(site)[0]
+
+
+def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, HypervisorAndBmcFacts]:
+    """Read a site, and return the boot graph's inputs along with the ``HypervisorAndBmcFacts``."""
+    found = require_snapshots(site)
+    readiness = found.get(READINESS, HypervisorAndBmcFacts())
+    return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness

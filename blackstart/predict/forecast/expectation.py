@@ -1,0 +1,28 @@
+"""The complete prediction for an outage: the forecast, its critical path and suggested changes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from blackstart.model.observed import Record
+from blackstart.model.verify_result import ObservedBoot
+from blackstart.predict.forecast.model import Chain, Forecast, Proposal
+
+SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"
+"""Step names in a drill's journal: the forecast's score, and the reason why there is no forecast.
+"""
+
+
+class Expectation(Record):
+    """A forecast with its critical path and suggested changes.
+
+    If there is no ``forecast``, ``error`` says why. ``unread`` maps each host whose past boots
+    could not be read to the reason. ``observed`` has each host's latest judged reboot.
+    """
+
+    forecast: Forecast | None = None
+    chain: Chain | None = None
+    proposals: tuple[Proposal, ...] = ()
+    unread: Mapping[str, str] = {}
+    error: str | None = None
+    observed: tuple[ObservedBoot, ...] = ()

@@ -1,0 +1,109 @@
+"""Add the observed dependencies between services to a boot graph."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+
+from blackstart.model.boot_graph import BootGraphPartKind, Link, LinkKind, Order, Part
+from blackstart.model.host_units import mount_unit
+from blackstart.model.races import Dependency, Race, SurvivedDelays, Use
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.startup.clients import Machine, find_clients, machines_of
+from blackstart.observe.hoststate.startup.dependencies import dependencies_of
+from blackstart.observe.hoststate.startup.ordering import Ordering
+from blackstart.predict.graph.builder import GraphBuilder, part_id
+from blackstart.predict.graph.hosts import mount_id
+
+_VERBS = {Use.CONNECTION: "connects to", Use.MOUNT: "has files in", Use.ADDRESS: "listens on"}
+
+
+@dataclass(frozen=True, slots=True)
+class ObservedServices:
+    """What is known about the services of each host.
+
+    Attributes:
+        races: The open races of the site's record, of which the inventory has ``accepted`` some.
+    """
+
+    states: Mapping[str, HostState]
+    orderings: Mapping[str, Ordering] = field(default_factory=dict)
+    tested: Mapping[str, SurvivedDelays] = field(default_factory=dict)
+    races: Collection[tuple[str, Race]] = ()
+    accepted: Collection[tuple[str, Race]] = ()
+
+
+def add_observed_services(builder: GraphBuilder, observed: ObservedServices) -> None:
+    """Add a link for each open race, and for each other use of a service, mount or address."""
+    inventory = builder.given.inventory
+    links = _Links(builder, machines_of(inventory, observed.states))
+    for host, race in observed.races:
+        if host in inventory.nodes:
+            order = Order.ACCEPTED if (host, race) in observed.accepted else Order.RACE
+            ends = links.part(host, race.consumer), links.part(host, race.provider)
+            links.add(*ends, order, race.describe(), "a twin lost this race")
+    for host, state in observed.states.items():
+        for use in dependencies_of(state):
+            ends = links.part(host, use.consumer), links.part(host, use.provider)
+            order, evidence = _order_of(use, host, observed)
+            links.add(*ends, order, _describe(use), evidence)
+    for client in find_clients(inventory, links.machines):
+        use = client.dependency
+        provider = links.part(client.server, use.provider or use.detail)
+        consumer, evidence = links.part(client.host, use.consumer), "it is on another machine"
+        links.add(consumer, provider, Order.UNORDERED, _describe(use), evidence)
+
+
+def _describe(dependency: Dependency) -> str:
+    return f"{_VERBS[dependency.use]} {dependency.detail}"
+
+
+def _order_of(use: Dependency, host: str, observed: ObservedServices) -> tuple[Order, str]:
+    """Return how a dependency is protected, with the evidence."""
+    ordering, tested = observed.orderings.get(host), observed.tested.get(host)
+    if ordering and ordering.is_ordered(use.consumer, use.provider):
+        return Order.ORDERED, f"{host}: systemctl show -p After"
+    if tested and use.consumer in tested.services.get(use.provider, ()):
+        return Order.TESTED, f"a twin recovered from a late start on {tested.at:%Y-%m-%d}"
+    if ordering is None:
+        return Order.UNKNOWN, "the order of the units could not be read"
+    return Order.UNORDERED, f"{host}: systemctl show -p After"
+
+
+@dataclass(frozen=True, slots=True)
+class _Links:
+    builder: GraphBuilder
+    machines: Mapping[str, Machine]
+
+    def add(self, consumer: str, provider: str, order: Order, why: str, evidence: str) -> None:
+        """Add a link, unless the pair has one."""
+        link = Link(
+            before=provider,
+            after=consumer,
+            kind=LinkKind.USES,
+            why=why,
+            evidence=(evidence,),
+            order=order,
+        )
+        self.builder.add_link(link)
+
+    def part(self, host: str, name: str) -> str:
+        """Return the part for a service or provider, and add it if the graph has none."""
+        builder, machine = self.builder, self.machines.get(host)
+        points = (machine.state.mounts.value or ()) if machine else ()
+        label = next((point for point in points if mount_unit(point) == name), name)
+        if builder.has_part(mount := mount_id(builder, host, label)):
+            return mount
+        declared = builder.given.inventory.guests.get(host)
+        node = declared.node if declared else machine.node if machine else host
+        part = Part(
+            id=part_id(BootGraphPartKind.UNIT, f"{host}:{name}"),
+            kind=BootGraphPartKind.UNIT,
+            label=label.removesuffix(".service"),
+            host=node,
+            guest=None if host == node else host,
+        )
+        carriers = part_id(BootGraphPartKind.GUEST, host), part_id(BootGraphPartKind.NODE, node)
+        if carrier := next(filter(builder.has_part, carriers), None):
+            builder.add_dependency(part.id, carrier, "runs on it", f"the state of {host}")
+        return builder.add_part(part)

@@ -1,0 +1,124 @@
+"""Analyse a boot graph: cycles, start times, points of failure, and the verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from blackstart.model.boot_graph import SEEN, BootGraph, BootGraphPartKind, Link, Order
+from blackstart.model.boot_schedule import BootPrediction, Expected, Own, derive_start_durations
+from blackstart.model.cause import Cause
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Record
+from blackstart.model.redundancy import declared_guest_clusters
+from blackstart.model.subjects import subjects_of
+from blackstart.model.verdict import Verdict
+from blackstart.predict.graph.cycles import (
+    BootDependencyCycle,
+    find_boot_dependency_cycles,
+    parts_that_never_start,
+)
+from blackstart.predict.graph.failures import (
+    Failure,
+    Shared,
+    shared_failure_domains,
+    single_points_of_failure,
+)
+
+# --- Start times, from the graph and from earlier drills.
+
+
+def predict_cold_start(
+    graph: BootGraph, inventory: Inventory, measured: Sequence[tuple[str, Mapping[str, float]]]
+) -> BootPrediction:
+    """Predict when each component would be back after a cold start.
+
+    ``measured`` lists past drills, most relevant first, as (drill id, recovery seconds by subject).
+    Each component's startup time is taken from the first of them in which it went down.
+    """
+    own: dict[str, Own] = {}
+    for drill, back_s in measured:
+        own = derive_start_durations(graph, back_s, drill) | own
+    probed = frozenset(item.name for item in subjects_of(inventory))
+    return BootPrediction(graph=graph, own=own, probed=probed)
+
+
+def critical_path(expected: Sequence[Expected]) -> tuple[Expected, ...]:
+    """Return the chain of parts that delays the last one, from power-on; it may be empty."""
+    by_part = {item.part: item for item in expected}
+    last = max(expected, key=lambda item: (item.at_s, item.stage), default=None)
+    path: list[Expected] = []
+    while last is not None:
+        path.append(last)
+        last = by_part[last.held_by] if last.held_by is not None else None
+    return tuple(reversed(path))
+
+
+# --- The whole analysis.
+
+
+class Outlook(Record):
+    """The analysis of a site's cold start.
+
+    ``never`` has the ids of user-visible parts that would not start by themselves.
+    ``unobserved`` has the reason for each host whose services could not be read.
+    """
+
+    prediction: BootPrediction
+    cycles: tuple[BootDependencyCycle, ...]
+    never: tuple[str, ...]
+    path: tuple[Expected, ...]
+    failures: tuple[Failure, ...]
+    pairs: tuple[Shared, ...]
+    unobserved: Mapping[str, str] = {}
+
+    @property
+    def graph(self) -> BootGraph:
+        """Return the boot graph that was analysed."""
+        return self.prediction.graph
+
+    @property
+    def unreadable_reasons(self) -> tuple[Cause, ...]:
+        """Return the reasons why parts of the graph could not be read, one for each root cause."""
+        causes: dict[str, Cause] = {}
+        for gap in self.graph.unknown:
+            cause = gap.because or Cause(str(gap), str(gap))
+            causes.setdefault(cause.name, cause)
+        return tuple(causes.values())
+
+    @property
+    def races(self) -> tuple[Link, ...]:
+        """Return the races that a twin has lost, and that the owner has not accepted."""
+        return tuple(link for link in self.graph.uses if link.order is Order.RACE)
+
+    @property
+    def verdict(self) -> Verdict:
+        """Return fail if something would not start, and unproven if something could not be read."""
+        if self.cycles or self.never or self.races:
+            return Verdict.FAIL
+        if self.graph.unknown or not self.path:
+            return Verdict.UNPROVEN
+        return Verdict.PASS
+
+
+def analyse_boot_graph(
+    graph: BootGraph,
+    inventory: Inventory,
+    measured: Sequence[tuple[str, Mapping[str, float]]] = (),
+) -> Outlook:
+    """Analyse a boot graph; ``measured`` has the recovery times of earlier drills, by drill id."""
+    prediction = predict_cold_start(graph, inventory, measured)
+    declared = declared_guest_clusters(inventory, graph.etcd)
+    waiting = parts_that_never_start(graph)
+    timed = [
+        it
+        for it in prediction.expected()
+        if graph.by_id[it.part].kind is not BootGraphPartKind.UNIT
+    ]
+    return Outlook(
+        prediction=prediction,
+        cycles=find_boot_dependency_cycles(graph),
+        never=tuple(x.id for x in graph.parts if x.id in waiting and x.kind in SEEN),
+        path=critical_path(timed),
+        failures=single_points_of_failure(graph, declared),
+        pairs=shared_failure_domains(graph, declared),
+    )

@@ -1,0 +1,110 @@
+"""Read the state and the rollback options of every host, before or after an upgrade."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any
+
+from blackstart.drivers import sections
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import unknown_fact
+from blackstart.model.subjects import AT_ONCE, host_batch_count
+from blackstart.observe.hoststate.assessment import assess_in_place
+from blackstart.observe.hoststate.cluster_states import survey_clusters
+from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.read import EVERYTHING, READ_S, StateReader
+from blackstart.observe.hoststate.readers import guest_readers, host_readers
+from blackstart.observe.hoststate.recovery import Policy
+from blackstart.observe.hoststate.startup.lost_races import read_lost_races
+from blackstart.observe.hoststate.waiting import HostWait, boot_budget_s, longest_wait_s
+from blackstart.predict.upgrades import read_rollback
+from blackstart.predict.upgrades.rollback import HostReading
+
+WAY_BACK_S = sections.max_duration_s(read_rollback.SECTIONS) + sections.LOGIN_S
+
+
+def host_timeout_s(inventory: Inventory) -> float:
+    """Return the timeout for reading one host, which includes the wait for its services."""
+    return 2 * (READ_S + sections.LOGIN_S) + longest_wait_s(inventory) + WAY_BACK_S
+
+
+def read_hosts(
+    site: Site,
+    saved: Mapping[str, HostState] | None = None,
+    report: Callable[[str], None] = lambda _: None,
+) -> dict[str, HostReading]:
+    """Read all hosts and guests in parallel; an unreachable one has only unknown facts.
+
+    ``saved`` has the states from before the upgrade, and is ``None`` when those are to be read.
+    """
+    inventory = site.inventory
+    views = site.cluster_views
+    readers = host_readers(inventory, site.runner, EVERYTHING, cluster_views=views)
+    readers |= guest_readers(inventory, site.runner, EVERYTHING, cluster_views=views)
+    answers = gather(
+        {
+            host: partial(_read_host, site, reader, saved, report)
+            for host, reader in readers.items()
+        },
+        workers=AT_ONCE,
+        timeout_s=host_timeout_s(inventory) * host_batch_count(inventory),
+    )
+    readings = {
+        host: unreadable_host_reading(answer) if isinstance(answer, DriverError) else answer
+        for host, answer in answers.items()
+    }
+    if saved is not None or views is None:
+        return readings
+    states = survey_clusters(views, {host: it.state for host, it in readings.items()}).states
+    return {host: it.model_copy(update={"state": states[host]}) for host, it in readings.items()}
+
+
+def unreadable_host_reading(why: str | Exception) -> HostReading:
+    """Return a reading in which every fact is unknown for this reason."""
+    unknown = unknown_fact("ssh", why)
+    parts: dict[str, Any] = dict.fromkeys(EVERYTHING, unknown)
+    return HostReading(state=HostState(**parts), menu=unknown, root=unknown)
+
+
+def _read_host(
+    site: Site,
+    reader: StateReader,
+    saved: Mapping[str, HostState] | None,
+    report: Callable[[str], None],
+) -> HostReading:
+    reasons: dict[str, Any] = {}
+    if saved is None:
+        state = reader.read_baseline()
+    elif reader.host in saved:
+        state, reasons = _read_after_upgrade(site, reader, saved[reader.host], report)
+    else:
+        state = reader.read()
+    try:
+        answers = sections.run(
+            reader.runner, reader.host, read_rollback.SECTIONS, timeout_s=WAY_BACK_S
+        )
+    except DriverError as error:
+        return unreadable_host_reading(error).model_copy(update={"state": state, **reasons})
+    menu, root = read_rollback.parse_rollback_options(answers)
+    return HostReading(state=state, menu=menu, root=root, **reasons)
+
+
+def _read_after_upgrade(
+    site: Site, reader: StateReader, before: HostState, report: Callable[[str], None]
+) -> tuple[HostState, dict[str, Any]]:
+    """Wait for a host to recover; return its state, and the logs and races of its losses."""
+    inventory, clock, host = site.inventory, site.clock, reader.host
+    today = datetime.fromtimestamp(clock.wall(), UTC).date()
+    assess = partial(assess_in_place, inventory, host, before, today=today)
+    deadline = clock.monotonic() + boot_budget_s(inventory, host)
+    policy = Policy(deadline, inventory.hold, inventory.settle)
+    result = HostWait(reader, before, assess, policy, clock.monotonic).run(clock.sleep, report)
+    logs = read_logs(reader.runner, host, result.owners, before)
+    races = read_lost_races(reader.runner, result.with_logs(logs))
+    return result.after, {"logs": logs, "races": races}

@@ -1,0 +1,101 @@
+"""Print the commands that upgrade each node, and its rollback options."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+
+from blackstart.model.verdict import Verdict
+from blackstart.predict.upgrades.order import upgrade_order
+from blackstart.predict.upgrades.rollback import (
+    HostReading,
+    RollbackOption,
+    kernel_rollback,
+    snapshot_rollback,
+)
+from blackstart.predict.upgrades.run import (
+    WAY_BACK,
+    UpgradeRun,
+)
+from blackstart.runtime.invocation import blackstart_command
+
+
+def report_upgrade_order(run: UpgradeRun, hosts: Mapping[str, HostReading]) -> None:
+    """Report each node's steps and rollback options, in the order of the upgrades."""
+    turns = upgrade_order(run.inventory, run.named.here if run.named else ())
+    run.document["order"] = []
+    for number, turn in enumerate(turns, 1):
+        reading = hosts.get(turn.node)
+        steps = [*_upgrade_steps(run, turn.node, reading, alone=len(turns) == 1)]
+        back = (
+            _report_rollback_options(run, turn.node, reading)
+            if reading
+            else ["unknown, because the node has no ssh login"]
+        )
+        down = f"; its reboot takes down: {'; '.join(turn.carries)}" if turn.carries else ""
+        title = f"node {number} of {len(turns)}, one at a time: " if len(turns) > 1 else ""
+        run.lines.append(("upgrade", f"{title}{turn.node}{down}"))
+        run.lines += [("", f"  rollback: {text}") for text in back]
+        labels = {"on it": f"on {turn.node}"}
+        step_lines = [("", f"  {labels.get(key, key)}: {command}") for key, command in steps]
+        run.lines += step_lines
+        run.step_lines.update(step_lines)
+        run.document["order"].append(
+            {"node": turn.node, "carries": turn.carries, "way_back": back, "steps": dict(steps)}
+        )
+
+
+def withhold_steps(run: UpgradeRun, options: Iterable[str]) -> None:
+    """Withhold the commands that upgrade and reboot a node.
+
+    ``options`` are those of ``verify`` that the next run must repeat.
+    """
+    run.lines = [line for line in run.lines if line not in run.step_lines]
+    again = run.command(shlex.join(["--before", "upgrade", *options]))
+    run.lines.append(("", f"  do not upgrade yet; the steps are shown once this says GO: {again}"))
+    run.step_lines.clear()
+    for turn in run.document["order"]:
+        turn["steps"] = {}
+
+
+def _snapshot_option(run: UpgradeRun, reading: HostReading) -> RollbackOption:
+    return snapshot_rollback(reading.root, f"before-upgrade-{run.now:%Y%m%d-%H%M}")
+
+
+def _report_rollback_options(run: UpgradeRun, host: str, reading: HostReading) -> list[str]:
+    system = reading.state.system.value
+    if system is None:
+        return ["unknown, because the host could not be read"]
+    kernel = kernel_rollback(reading, system.kernel)
+    if kernel.repair:
+        run.add_finding(WAY_BACK, host, Verdict.FAIL, problem=kernel.text, fix=kernel.repair)
+    elif not kernel.known:
+        run.add_finding(WAY_BACK, host, Verdict.UNPROVEN, problem=kernel.text)
+    else:
+        absent = None if kernel.command else kernel.text
+        run.add_finding(WAY_BACK, host, Verdict.PASS, not_applicable=absent)
+    return [run.describe_rollback(host, kernel), _snapshot_option(run, reading).text]
+
+
+def _upgrade_steps(
+    run: UpgradeRun, node: str, reading: HostReading | None, *, alone: bool
+) -> Iterator[tuple[str, str]]:
+    if not alone:
+        yield "before", run.command(f"--before reboot:{node}")
+    if reading is not None and (snapshot := _snapshot_option(run, reading).command):
+        yield "snapshot", run.as_root(node, snapshot)
+    tools = reading.menu.value.tools if reading and reading.menu.value else ()
+    upgrades = {"apt-get": "apt-get dist-upgrade", "dnf": "dnf upgrade", "yum": "yum update"}
+    upgrade = next((line for tool, line in upgrades.items() if tool in tools), "")
+    commands = run.as_root(node, f"{upgrade} && systemctl reboot")
+    yield "on it", commands if upgrade else "upgrade and reboot the node"
+    yield "after", run.command("--after upgrade")
+    if run.named is not None:
+        return
+    chosen = shlex.join(["-k", f"test_node_reboot[{node}]"])
+    drill = blackstart_command(f"drill {chosen} --arm {run.inventory.site}")
+    consent = run.inventory.may_break(node).get("reboot")
+    if consent is not None and consent.until >= run.now.date():
+        yield "drill", drill
+    elif reading is not None:
+        yield "drill, once it has may_break: {reboot: {until: DATE}}", drill

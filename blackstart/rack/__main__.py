@@ -1,5 +1,0 @@
-"""Entry point for ``python -m blackstart.rack``, which runs only the rack's commands."""
-
-from blackstart.rack.cli import rack
-
-rack(prog_name="blackstart rack")

@@ -1,1 +1,0 @@
-"""The guards, grouped by topic. ``blackstart.safety.guard`` defines their order."""

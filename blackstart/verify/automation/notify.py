@@ -1,0 +1,186 @@
+"""Send notifications and heartbeats to the destinations under the inventory's ``notify:`` key."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import pairwise
+from pathlib import Path
+
+import click
+
+from blackstart.drills.safety.afterwards import TOLD, append_to_finished_journal
+from blackstart.drills.safety.journal import journals
+from blackstart.drills.safety.place import machine_directory
+from blackstart.drivers.time import SystemClock
+from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
+from blackstart.model.inventory import Inventory
+from blackstart.model.quantities import format_duration
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.directory import Recorded, read_directory
+from blackstart.reports.findings.table import truncate_lines
+from blackstart.reports.findings.update import save_findings
+from blackstart.reports.history.record import history
+from blackstart.runtime import directories
+from blackstart.secrets import resolve
+from blackstart.verify.automation.message import Message, compose_drill_message, compose_message
+
+DRILLS = directories.DRILLS
+UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """The result of sending to one destination.
+
+    Attributes:
+        service: The kind of service, such as ntfy.
+        error: Why the delivery failed; empty if it succeeded.
+    """
+
+    service: str
+    error: str = ""
+
+
+@contextmanager
+def notifying_about_drills(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
+    """Send one notification about the drills that ran in the block, even if it is interrupted.
+
+    The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``,
+    or with ``--twin``.
+    """
+    if inventory.notify is None or "--unattended" not in pytest_args or "--twin" in pytest_args:
+        yield
+        return
+    drills = drills_directory(pytest_args)
+    before = list_journal_files(drills)
+    try:
+        yield
+    finally:
+        recorded = tuple(_read_drills_of_site(inventory, list_journal_files(drills) - before))
+        summary = _summarize_drills(inventory, drills, recorded)
+        sent_at = datetime.now(UTC)
+        _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
+
+
+def _read_drills_of_site(
+    inventory: Inventory, journal_files: Collection[Path]
+) -> Iterator[Recorded]:
+    """Yield this site's drills; other sites may store theirs in the same directory."""
+    for journal in sorted(journal_files):
+        with suppress(JournalError):
+            recorded = read_directory(journal.parent)
+            if recorded.begin_entry.data["site"] == inventory.site:
+                yield recorded
+
+
+def _record_deliveries(
+    recorded: Sequence[Recorded], sent: Message, at: datetime, deliveries: Sequence[Delivery]
+) -> None:
+    """Append the deliveries to each drill's journal, without addresses or secrets."""
+    to = [{"service": it.service, "arrived": not it.error, "why": it.error} for it in deliveries]
+    when = at.isoformat(timespec="seconds")
+    for item in recorded:
+        try:
+            leases = machine_directory()
+            append_to_finished_journal(
+                item.directory, SystemClock(), leases, TOLD, sent=when, title=sent.title, to=to
+            )
+        except (BlackstartError, OSError) as error:
+            click.echo(f"could not record the notification in {item.directory}: {error}", err=True)
+
+
+def drills_directory(pytest_args: Sequence[str]) -> Path:
+    """Return the directory that ``--drills`` names in pytest's arguments, or the default."""
+    for argument, following in pairwise((*pytest_args, "")):
+        if argument.startswith("--drills="):
+            return Path(argument.partition("=")[2])
+        if argument == "--drills":
+            return Path(following)
+    return directories.site_path(DRILLS)
+
+
+def list_journal_files(drills: Path) -> frozenset[Path]:
+    """Return the journal files in a directory of drills; none if it cannot be read."""
+    with suppress(JournalError):
+        return frozenset(journals(drills))
+    return frozenset()
+
+
+def _summarize_drills(inventory: Inventory, drills: Path, recorded: Sequence[Recorded]) -> Message:
+    late, _ = save_findings(inventory, drills)
+    lines = [f"overdue: {item}" for item in truncate_lines(late)]
+    if not recorded:
+        headline = "no drill was run; run the same command by hand to see why"
+        return compose_message(Verdict.UNPROVEN, inventory.site, headline, lines)
+    names = {item.directory.name for item in recorded}
+    slower = tuple(_describe_slow_recoveries(inventory, drills, names))
+    return compose_drill_message(inventory.site, recorded, lines, slower, inventory)
+
+
+def _describe_slow_recoveries(
+    inventory: Inventory, drills: Path, drill_names: Collection[str]
+) -> Iterator[str]:
+    for line in history(inventory, drills, datetime.now(UTC).date()).lines:
+        if line.newest_decided_drill.drill in drill_names:
+            for item in line.slower:
+                took, usual = format_duration(item.took_s), format_duration(item.usual_s)
+                yield f"{line.scenario}: {item.subject} recovered in {took}, usually {usual}"
+
+
+def send_with_heartbeat(inventory: Inventory, notification: Message) -> tuple[Delivery, ...]:
+    """Send a message to all destinations, then the heartbeat. Errors are printed, never raised."""
+    if inventory.notify is None:
+        return ()
+    deliveries = send_message(inventory.notify.to, notification)
+    return (*deliveries.values(), *send_heartbeat(inventory.notify.alive))
+
+
+def send_message(references: Iterable[str], notification: Message) -> dict[str, Delivery]:
+    """Send a message to the Apprise URL behind each reference, and return each one's result.
+
+    Errors are printed, never raised.
+    """
+    from blackstart.drivers.notify import send, service_name
+
+    def send_to(urls: Mapping[str, str]) -> Mapping[str, str]:
+        good = notification.verdict is Verdict.PASS
+        return send(urls, notification.title, notification.body, good=good)
+
+    return _deliver_to_references(references, send_to, service_name)
+
+
+def send_heartbeat(reference: str | None) -> tuple[Delivery, ...]:
+    """Request the URL of the heartbeat monitor, if there is one. Errors are printed."""
+    from blackstart.drivers.notify import ping_monitors
+
+    references = [reference] if reference else []
+    return tuple(_deliver_to_references(references, ping_monitors, lambda _: MONITOR).values())
+
+
+def _deliver_to_references(
+    references: Iterable[str],
+    send_to: Callable[[Mapping[str, str]], Mapping[str, str]],
+    service_name: Callable[[str], str],
+) -> dict[str, Delivery]:
+    urls: dict[str, str] = {}
+    services: dict[str, str] = {}
+    errors: dict[str, str] = {}
+    for reference in references:
+        services[reference] = UNKNOWN
+        try:
+            urls[reference] = resolve(reference, None).get_secret_value()
+        except BlackstartError as error:
+            errors[reference] = str(error)
+    try:
+        services |= {reference: service_name(url) for reference, url in urls.items()}
+        errors |= send_to(urls) if urls else {}
+    except ModuleNotFoundError as error:
+        errors |= dict.fromkeys(urls, str(missing_dependency_error(error) or error))
+    for reference, reason in errors.items():
+        click.echo(f"could not notify {reference}: {reason}", err=True)
+    # Deliveries end up in evidence packs, which should not name the user's secret files.
+    errors |= dict.fromkeys(services.keys() - urls.keys(), "the notification URL could not be read")
+    return {it: Delivery(service, errors.get(it, "")) for it, service in services.items()}

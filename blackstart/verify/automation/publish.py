@@ -1,0 +1,218 @@
+"""Publish a site's results: the status page, Prometheus metrics, a Home Assistant device."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack, suppress
+from datetime import UTC, date, datetime
+from pathlib import Path
+
+import click
+
+from blackstart.errors import BlackstartError, UsageError, missing_dependency_error
+from blackstart.loader.site_directory import find_site_directories
+from blackstart.model.finding import Finding, decide
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict, worst
+from blackstart.model.verify_result import VERDICTS
+from blackstart.reports.findings.book import (
+    Book,
+    exclusive_lock,
+    findings_file,
+)
+from blackstart.reports.history.amendments import amended
+from blackstart.reports.history.record import History, history
+from blackstart.reports.history.status import Headline, Status
+from blackstart.reports.history.verifications import (
+    as_of_today,
+    read_verifications,
+)
+from blackstart.runtime.directories import DRILLS, VERIFIED, site_path, using_directories
+from blackstart.secrets import resolve
+from blackstart.ui.output import write_atomically
+from blackstart.verify.automation.home_assistant import Payload, messages
+from blackstart.verify.automation.metrics import Decided, current_decision, metrics, watch_metrics
+from blackstart.verify.automation.watch.state import WatchState, read_state, state_file
+from blackstart.verify.verification.memory import read_running_services
+from blackstart.verify.verification.status import SiteStatus, read_site_status
+
+READABLE = 0o644
+"""The mode of the metrics file, which the collector reads as another user."""
+
+PRIVATE = 0o600
+"""The mode of the status page, which shows the site's weaknesses."""
+
+
+def write_metrics(inventory: Inventory, drills: Path, file: Path) -> None:
+    """Write the metrics atomically. Raises ``OSError`` or ``BlackstartError``."""
+    write_atomically(render_metrics(inventory, drills), file, mode=READABLE)
+
+
+def render_metrics(inventory: Inventory, drills: Path) -> str:
+    """Return the site's metrics as text. Raises ``OSError`` or ``BlackstartError``."""
+    results, watch = _load_results(inventory, drills)
+    return metrics(*results) + watch_metrics(watch)
+
+
+def write_page(
+    inventories: Iterable[Inventory],
+    drills: Path,
+    file: Path,
+    inventory_files: Mapping[str, str] | None = None,
+) -> None:
+    """Write the status page atomically. Raises ``OSError`` or ``BlackstartError``.
+
+    ``inventory_files`` maps each additional site to its inventory file, for printed commands.
+    """
+    write_atomically(render_page(inventories, drills, inventory_files), file, mode=PRIVATE)
+
+
+def render_page(
+    inventories: Iterable[Inventory], drills: Path, inventory_files: Mapping[str, str] | None = None
+) -> str:
+    """Return the status page as HTML; the arguments are those of ``write_page``."""
+    from blackstart.reports.history.page import page
+
+    now, files = datetime.now(UTC), inventory_files or {}
+    sites = []
+    for it in inventories:
+        with ExitStack() as stack:
+            own, is_default = drills, drills == site_path(DRILLS)
+            if it.site in files:
+                directories, _ = find_site_directories(Path(files[it.site]), it.site)
+                stack.enter_context(using_directories(directories))
+                own = site_path(DRILLS) if is_default else drills
+            sites.append(read_status(it, history(it, own, now.date()), own, files.get(it.site)))
+    return page(sites, now)
+
+
+def read_status(
+    inventory: Inventory, past: History, drills: Path, inventory_file: str | None = None
+) -> Status:
+    """Combine the past drills with the site's findings and ``verify`` runs.
+
+    A damaged file is reported in the status, not raised.
+    """
+    status = read_site_status(inventory, drills)
+    verified, errors = read_verifications(site_path(VERIFIED), inventory)
+    errors += [it for it in status.errors if it not in errors]
+    if status.last is not None:
+        verified = as_of_today(verified, status.findings, inventory, status.now)
+    power = ""
+    if inventory.supplies:
+        from blackstart.predict.power.page import forecast_path, predicted_failure
+
+        power = predicted_failure(forecast_path(drills, inventory.site))
+    now = datetime.now(UTC)
+    watch, watch_error = _read_watch_state(inventory.site)
+    errors += [watch_error] if watch_error else []
+    malfunctions = watch.list_malfunctions(now) if watch else []
+    for twin in _unproven_twins(watch, status) if watch else ():
+        malfunctions.append((f"The watch's twin of {twin.target} is unproven", twin.problem))
+    notices = [Headline(Verdict.UNPROVEN, "UNPROVEN", *it) for it in malfunctions]
+    return Status(
+        inventory,
+        amended(past, status.book),
+        status.book,
+        verified,
+        errors,
+        drills,
+        now.date(),
+        power,
+        inventory_file,
+        notices,
+        status.decide(),
+        status.findings,
+        read_running_services(inventory),
+        watch.stale_after if watch else None,
+        status.last,
+    )
+
+
+def _read_watch_state(site: str) -> tuple[WatchState | None, str]:
+    """Return the state of the site's nightly watch, if any, and the error in reading it."""
+    try:
+        return read_state(site), ""
+    except (UsageError, OSError) as error:
+        return None, str(error)
+
+
+def publish_results(inventory: Inventory, drills: Path) -> None:
+    """Publish to the destinations in the inventory. Errors are printed, never raised.
+
+    A site with a nightly watch gets a status page even without ``page:``, beside the watch's state.
+    """
+    with ExitStack() as stack:
+        # Without the lock, a slow run could publish an older status over a newer one.
+        with suppress(UsageError, OSError):
+            lock = findings_file(drills, inventory.site).with_suffix(".publish.lock")
+            stack.enter_context(exclusive_lock(lock))
+        _publish(inventory, drills)
+
+
+def _publish(inventory: Inventory, drills: Path) -> None:
+    if inventory.metrics is not None:
+        file = site_path(Path(inventory.metrics).expanduser())
+        _run_or_print_error(
+            "could not write the metrics", lambda: write_metrics(inventory, drills, file)
+        )
+    if inventory.page is not None or state_file(inventory.site).exists():
+        shown = status_page_file(inventory)
+        _run_or_print_error(
+            "could not write the status page", lambda: write_page([inventory], drills, shown)
+        )
+    reference = inventory.mqtt
+    if reference is not None:
+        _run_or_print_error(
+            f"could not publish to {reference}",
+            lambda: _publish_to_mqtt(inventory, drills, reference),
+        )
+
+
+def status_page_file(inventory: Inventory) -> Path:
+    """Return the inventory's ``page:`` file, or else the default one of the nightly watch."""
+    if inventory.page is None:
+        return state_file(inventory.site).with_suffix(".html")
+    return site_path(Path(inventory.page).expanduser())
+
+
+def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None:
+    from blackstart.drivers.mqtt import publish
+
+    url = resolve(reference, None).get_secret_value()
+    publish(url, render_mqtt_messages(inventory, drills))
+
+
+def render_mqtt_messages(inventory: Inventory, drills: Path) -> Mapping[str, Payload]:
+    """Return the payloads for Home Assistant, by topic."""
+    results, watch = _load_results(inventory, drills)
+    standing = read_status(inventory, results[1], drills).standing
+    return messages(*results, watch=watch, standing=standing)
+
+
+def _load_results(
+    inventory: Inventory, drills: Path
+) -> tuple[tuple[Inventory, History, Book, Decided | None, date], WatchState | None]:
+    """Return the site's results, and the watch's state with the decision as it is now."""
+    status = read_site_status(inventory, drills)
+    today, decided = status.now.date(), current_decision(status)
+    watch, _ = _read_watch_state(inventory.site)
+    if watch is not None and decided is not None:
+        own = [Verdict.UNPROVEN] * bool(watch.error or _unproven_twins(watch, status))
+        watch = watch.model_copy(update={"verdict": worst([VERDICTS[decided.decision], *own])})
+    past = amended(history(inventory, drills, today), status.book)
+    return (inventory, past, status.book, decided, today), watch
+
+
+def _unproven_twins(watch: WatchState, status: SiteStatus) -> tuple[Finding, ...]:
+    findings = (it for twin in watch.twins.values() for it in twin.findings)
+    return decide(findings, None, status.inventory, status.now.date()).unseen
+
+
+def _run_or_print_error(failure: str, action: Callable[[], None]) -> None:
+    try:
+        action()
+    except (BlackstartError, OSError) as error:
+        click.echo(f"{failure}: {error}", err=True)
+    except ModuleNotFoundError as error:
+        click.echo(f"{failure}: {missing_dependency_error(error) or error}", err=True)

@@ -1,0 +1,52 @@
+"""Store the result of a schedule's last timed run, which systemd forgets at each boot."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+from pydantic import AwareDatetime, ValidationError
+
+from blackstart.model.observed import Record
+from blackstart.runtime.permissions import private_directory, write_private
+from blackstart.verify.automation.schedule import Schedule
+
+
+class _LastRun(Record):
+    written: AwareDatetime
+    outcome: str
+
+
+def save_outcome(schedule: Schedule, outcome: str) -> None:
+    """Replace the stored result. Errors are printed, never raised."""
+    file = _result_file(schedule)
+    try:
+        private_directory(file.parent)
+        write_private(file, _LastRun(written=datetime.now(UTC), outcome=outcome).model_dump_json())
+    except OSError as error:
+        click.echo(f"could not save the result of schedule {schedule.name}: {error}", err=True)
+
+
+def outcome_since(schedule: Schedule, triggered: datetime) -> str | None:
+    """Return the stored result, or ``None`` if there is none or it is older than ``triggered``."""
+    try:
+        record = _LastRun.model_validate_json(_result_file(schedule).read_bytes())
+    except (OSError, ValidationError):
+        return None
+    return record.outcome if record.written >= triggered else None
+
+
+def delete_outcome(schedule: Schedule) -> None:
+    """Delete the stored result, and its directory if that is then empty."""
+    with suppress(OSError):
+        _result_file(schedule).unlink()
+        _result_file(schedule).parent.rmdir()
+
+
+def _result_file(schedule: Schedule) -> Path:
+    from blackstart.verify.automation.notify import drills_directory
+
+    reports = Path(schedule.directory, drills_directory(schedule.words)).parent
+    return reports / "schedules" / f"{schedule.name}.json"

@@ -1,0 +1,62 @@
+"""Warn once, ahead of the run, of each scheduled drill that would not run."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from blackstart.errors import Unproven, UsageError
+from blackstart.model.outlook import Obstacle
+from blackstart.verify.automation import systemd
+from blackstart.verify.automation.outlook import next_drill_time, read_outlook
+from blackstart.verify.automation.schedule import (
+    Schedule,
+    list_timer_files,
+    read_schedule,
+    unit_name,
+)
+from blackstart.verify.automation.watch.timing import format_time
+
+
+def track_schedules(
+    inventory_file: Path, reported: Collection[str]
+) -> tuple[tuple[str, ...], list[str]]:
+    """Return the keys of all obstacles to a site's schedules, and the lines about the new ones."""
+    keys: list[str] = []
+    lines: list[str] = []
+    for schedule in _schedules_of(inventory_file):
+        prefix = f"{schedule.name} "
+        try:
+            if (due := next_drill_time(schedule)) is None:
+                continue
+            obstacles = _stopped_timer(schedule) or read_outlook(schedule, due).obstacles
+        except Unproven as error:
+            click.echo(f"could not check the schedule {schedule.name}: {error}", err=True)
+            keys += [key for key in reported if key.startswith(prefix)]
+            continue
+        texts = {prefix + obstacle.key: obstacle.text for obstacle in obstacles}
+        keys += texts
+        if new := dict.fromkeys(text for key, text in texts.items() if key not in reported):
+            lines.append(f"The drill {schedule.name} on {format_time(due)} would be refused")
+            lines += [f"  {text}" for text in new]
+    return tuple(keys), lines
+
+
+def _schedules_of(inventory_file: Path) -> Iterator[Schedule]:
+    for timer in list_timer_files():
+        with suppress(UsageError):  # a damaged schedule names no site; `schedule list` reports it
+            schedule = read_schedule(timer.with_suffix(".service"))
+            if Path(schedule.inventory).resolve() == inventory_file.resolve():
+                yield schedule
+
+
+def _stopped_timer(schedule: Schedule) -> tuple[Obstacle, ...]:
+    timer = f"{unit_name(schedule.name)}.timer"
+    with suppress(Unproven):  # a watch that cron starts cannot reach the user's systemd
+        if systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active":
+            start = " ".join([*systemd.systemctl_prefix(), "start", timer])
+            return (Obstacle(key="timer", text=f"its timer is stopped: {start}"),)
+    return ()

@@ -1,0 +1,92 @@
+"""Decide which findings stand against a drill, and how the owner can clear each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from blackstart.model.act import COLD_START, REBOOT, Act
+from blackstart.model.ages import format_age
+from blackstart.model.fault_table import kind_of
+from blackstart.model.finding import OPEN_FAULT, SERVICE_ANSWERS, Finding
+from blackstart.reports.findings.deficiency import VERIFY, Deficiency
+from blackstart.reports.history.verifications import describe_problem
+from blackstart.runtime.invocation import blackstart_command
+from blackstart.verify.verification.recall import next_steps, repair_step
+from blackstart.verify.verification.status import SiteStatus
+
+
+@dataclass(frozen=True, slots=True)
+class Blocker:
+    """A reason to refuse a drill that runs with ``--refuse-blockers``.
+
+    Attributes:
+        key: Identifies it for as long as it lasts, whereas ``text`` has its age.
+        remedy: What the owner can do, with the commands.
+        needs_verify: Whether a plain ``verify`` would read its subject again.
+    """
+
+    key: str
+    text: str
+    remedy: str = ""
+    needs_verify: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.text}; {self.remedy}" if self.remedy else self.text
+
+
+def drill_blockers(
+    status: SiteStatus, fault: str, target: str, affected: Iterable[str] = ()
+) -> list[Blocker]:
+    """Return what blocks a fault, from the record alone. ``affected`` is its blast radius."""
+    kind = kind_of(fault)
+    if kind.takes_all_down:
+        results = status.decide(Act(kind=COLD_START)).blockers
+    elif kind.reboots and target in status.inventory.nodes:
+        results = status.decide(Act(kind=REBOOT, node=target)).blockers
+    else:
+        names = frozenset({target, *(name.rpartition("/")[2] for name in affected)})
+        results = tuple(own for own in status.decide().blockers if own.is_touched_by(names))
+    blocking = {(own.key, own.problem): own for own in results if own.check != OPEN_FAULT}
+    tracked = [
+        (finding, blocking[result.key, result.problem])
+        for finding in status.book.open_findings
+        for result in finding.results
+        if (result.key, result.problem) in blocking
+    ]
+    of_drills = [finding for finding, _ in tracked if finding.source != VERIFY]
+    untracked = [own for own in blocking.values() if all(own is not pair[1] for pair in tracked)]
+    return [
+        *(_of_drill(status, finding, of_drills) for finding in of_drills),
+        *(_of_verify(status, own, finding) for finding, own in tracked if finding.source == VERIFY),
+        *(_of_verify(status, own, None) for own in untracked),
+        *(Blocker(error, error) for error in status.errors),
+    ]
+
+
+def _key(finding: Deficiency) -> str:
+    return f"{finding.id} {finding.since.isoformat()} {len(finding.failed_in)}"
+
+
+def _of_drill(status: SiteStatus, finding: Deficiency, blocking: list[Deficiency]) -> Blocker:
+    """Describe a drill's finding, with one command that marks all of the ``blocking`` ones."""
+    close = blackstart_command(f"findings close {finding.id}")
+    remedy = f"{repair_step(blocking)}; if it is intended: {close}"
+    return Blocker(_key(finding), f"finding {finding.id}: {finding.describe(status.now)}", remedy)
+
+
+def _of_verify(status: SiteStatus, result: Finding, finding: Deficiency | None) -> Blocker:
+    text, remedy = describe_problem(result), f"repair it, then run: {blackstart_command('verify')}"
+    if finding is None:
+        age = format_age(status.last.taken_at if status.last else status.now, status.now)
+        return Blocker(" ".join(result.key), f"{text} (seen {age})", remedy, needs_verify=True)
+    text = f"finding {finding.id}: {text}"
+    if result.is_of_twin:
+        steps = next_steps(finding, status.inventory, status.now)
+        return Blocker(_key(finding), text, "; ".join(steps))
+    if finding.claim == SERVICE_ANSWERS:
+        remedy += "; if it is intended, remove its entry from `services:`"
+    else:
+        remedy += f"; if it is intended: {blackstart_command(f'findings close {finding.id}')}"
+    text += f" (seen {format_age(finding.seen, status.now)})"
+    return Blocker(_key(finding), text, remedy, needs_verify=True)

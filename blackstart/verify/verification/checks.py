@@ -1,0 +1,316 @@
+"""Find the checks, and run them in a pytest child process."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from blackstart.errors import Unproven, UsageError
+from blackstart.model.act import Act
+from blackstart.model.census import Census, with_census_additions
+from blackstart.model.cluster import CLUSTERS, Cluster
+from blackstart.model.finding import (
+    FINDINGS,
+    Finding,
+)
+from blackstart.model.impact import scope_of
+from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import host_batch_count, hosts_with_login
+from blackstart.model.text import count, join_first
+from blackstart.pace import paced
+from blackstart.predict.forecast.expectation import Expectation
+from blackstart.predict.upgrades.rollback import READINGS, HostReading
+from blackstart.reports import verify as result
+from blackstart.runtime.directories import own_checks_path, site_path
+from blackstart.runtime.invocation import pytest_command
+from blackstart.runtime.shipped import PACKAGE, is_source_copy
+from blackstart.runtime.signals import child_environment
+from blackstart.ui.progress import last_step, showing_progress
+from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.observation import ObservationRequest, Observations
+from blackstart.verify.verification.observe import observation_timeout_s
+from blackstart.verify.verification.preconditions import NOT_EVALUATED, PROBLEMS, Problems
+
+CHECKS = (Path("checks"), PACKAGE / "checks")
+"""The directory of the user's checks, and that of the shipped checks, which run with them."""
+BOUND_S = paced(600.0)
+"""The timeout for the whole run of checks. Each query in it has a shorter timeout of its own."""
+BEFORE, AFTER = "before", "after"
+NOT_BY_WORKERS = "the Dask workers of --engine cannot record the state of hosts"
+INCOMPLETE = (
+    "there is no result, because pytest did not run all checks. If it deselected some, "
+    "remove -k, -m and --deselect from PYTEST_ADDOPTS and from addopts. Its output ends with:"
+)
+MOST_COPIES_NAMED = 2
+_PROBLEMS_FILE = "preconditions.json"
+_SETUP_ERROR = re.compile(
+    r"^_+ ERROR at setup of .* _+\n(.+(?:\n(?!_+ ERROR at |[_=]{3}).+)*)", re.MULTILINE
+)
+_NOT_COLLECTED = re.compile(
+    r"^_+ ERROR collecting (\S+) _+\n((?:(?!_+ ERROR |=+ ).*\n)*)", re.MULTILINE
+)
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResults:
+    """The findings of the checks and, for an upgrade, each host's state and pending packages."""
+
+    findings: tuple[Finding, ...]
+    hosts: Mapping[str, HostReading]
+    due: Mapping[str, str]
+    expected: Expectation | None
+    census: Census
+    changed: result.ChangedServices
+    observations: Observations
+    preconditions: Problems = field(default_factory=dict)
+    clusters: tuple[Cluster, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """The site to verify: an inventory ``file``, or hosts ``named`` on the command line."""
+
+    inventory: Inventory
+    file: str = ""
+    named: Named | None = None
+
+    def pytest_options(self, scratch: Path) -> Iterator[str]:
+        """Yield the options that select the site; a temporary inventory goes into ``scratch``."""
+        file = self.file
+        if self.named is not None:
+            file = str(scratch / "inventory.yaml")
+            Path(file).write_text(self.named.text, "utf-8")
+            yield from (word for host in self.named.here for word in ("--here", host))
+        yield from ("--inventory", file)
+
+
+def find_checks(*, only_own: bool) -> tuple[Path, str | None]:
+    """Return the directory to run, and its full path if it is the user's. Raises ``UsageError``."""
+    checks = checks_directory((own_checks_path(), *CHECKS[1:]))
+    own = own_checks(checks)
+    if only_own and own is None:
+        raise UsageError("--only-own needs your own checks, but there are none in checks/")
+    return checks, own
+
+
+def checks_directory(candidates: Iterable[Path]) -> Path:
+    """Return the first existing directory that is no source checkout's copy of the shipped one.
+
+    Raises ``UsageError`` if there is none.
+    """
+    for directory in candidates:
+        if directory.is_dir() and not is_source_copy(directory):
+            return directory
+    raise UsageError(
+        "no checks/ directory was found; run verify in the directory that contains checks/"
+    )
+
+
+def own_checks(directory: Path) -> str | None:
+    """Return the absolute path of a directory of the user's checks; ``None`` if it is shipped."""
+    shipped = {other.resolve() for other in CHECKS[1:]}
+    return None if directory.resolve() in shipped else str(directory.resolve())
+
+
+def describe_own_checks(asked: Iterable[Finding]) -> str:
+    """Say that the user's checks ran too, and name files that duplicate shipped checks."""
+    found = tuple(asked)
+    shipped = {item.check for item in found if item.own is None}
+    yours = [item for item in found if item.own is not None]
+    text = f"ran the built-in checks and yours in checks/ ({count(len(yours), 'result')})"
+    twice = [*dict.fromkeys(str(item.own) for item in yours if item.check in shipped)]
+    if not twice:
+        return text
+    files = join_first(twice, MOST_COPIES_NAMED)
+    return f"{text}; duplicates of built-in checks count once, and can be deleted ({files})"
+
+
+def run_checks(  # noqa: PLR0913 - a keyword each
+    checks: Path,
+    site: Target,
+    engine: str | None,
+    when: str,
+    *,
+    act: Act | None,
+    drills: Path,
+    only_own: bool,
+    observe: ObservationRequest | None = None,
+    planned: Act | None = None,
+    sends_requests: bool = True,
+) -> CheckResults:
+    """Run the checks in a pytest child, and return their findings and the downtime forecast.
+
+    ``planned`` is the operation whose preconditions are evaluated too.
+    Raises ``UsageError`` if they could not run, and ``Unproven`` if they gave no result.
+    """
+    with tempfile.TemporaryDirectory() as scratch:
+        file, states, due = (Path(scratch, f"{it}.json") for it in ("findings", "states", "due"))
+        words = [str(checks), *site.pytest_options(Path(scratch)), "--findings", str(file)]
+        words += _pytest_settings(checks, scratch)
+        changed = Path(scratch, "changed.json")
+        words.append(f"--changed-services={changed}")
+        words += ["--engine", engine] if engine is not None else []
+        words += [f"--drills={drills}", "--keep-forecast"] if site.named is None else []
+        words.append(f"--shipped={'none' if only_own else 'checks'}")
+        listed, merged = Path(scratch, "census.json"), Path(scratch, "clusters.json")
+        words += [
+            "-p",
+            "blackstart.plugin.census",
+            f"--census-file={listed}",
+            f"--clusters-file={merged}",
+            *([] if sends_requests else ["--no-requests"]),
+        ]
+        timeout_s = BOUND_S
+        if when:
+            from blackstart.predict.upgrades.collect import LONGEST_S as DUE_S
+            from blackstart.predict.upgrades.collect_states import (
+                host_timeout_s,
+                unreadable_host_reading,
+            )
+        if when and engine is None:
+            words += ["-p", "blackstart.plugin.states", f"--states={states}"]
+            words.append(f"--site-directory={site_path('')}")
+            words += [f"--saved-states={'hosts' if site.named else 'site'}"] * (when == AFTER)
+            timeout_s += host_timeout_s(site.inventory)
+        if when == BEFORE:
+            words += ["--due", f"--due-lines={due}"]
+            timeout_s += DUE_S
+        forecast = Path(scratch, "forecast.json")
+        ahead = act if when != AFTER else None
+        if ahead is not None:
+            words += ["-p", "blackstart.plugin.forecast", f"--forecast-of={ahead}"]
+            words += [f"--forecast={forecast}", *([f"--drills={drills}"] if site.named else [])]
+        observed = Path(scratch, "observations.json")
+        if observe is not None:
+            words += _observation_options(observe, observed)
+        if observe is not None and (observe.memories or observe.upgraded):
+            # the rebooted hosts, and then the others
+            timeout_s += 2 * observation_timeout_s(site.inventory)
+        words += _precondition_options(planned, scratch)
+        timeout_s *= host_batch_count(site.inventory)
+        done = _run_pytest(words, Path(scratch, "progress"), timeout_s)
+        _raise_without_findings(done, file)
+        hosts = READINGS.validate_json(states.read_bytes()) if states.exists() else {}
+        if when and not states.exists():
+            unread = unreadable_host_reading(
+                NOT_BY_WORKERS if engine else "no check connected to the site"
+            )
+            hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
+        lines = json.loads(due.read_bytes()) if due.exists() else {}
+        expected = None if ahead is None else _read_forecast(forecast)
+        census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
+        findings = FINDINGS.validate_json(file.read_bytes())
+        services = _read_changed_services(
+            changed, act, with_census_additions(site.inventory, census)
+        )
+        seen = Observations.model_validate_json(
+            observed.read_bytes() if observed.exists() else "{}"
+        )
+        unmet = _read_preconditions(scratch) if planned else {}
+        clusters = CLUSTERS.validate_json(merged.read_bytes() if merged.exists() else "[]")
+        return CheckResults(
+            findings, hosts, lines, expected, census, services, seen, unmet, clusters
+        )
+
+
+def _raise_without_findings(done: subprocess.CompletedProcess[str], file: Path) -> None:
+    if done.returncode == UsageError.exit_code:
+        said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
+        raise UsageError(said or done.stderr.strip() or done.stdout.strip())
+    if not file.exists():
+        raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
+
+
+def _pytest_settings(checks: Path, scratch: str) -> list[str]:
+    # pytest's longer traceback styles take quadratic time in the number of findings.
+    words = ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
+    # An empty cache keeps --lf and --ff valid, and without effect.
+    words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
+    if own_checks(checks) is None:  # the user's settings are for other tests
+        words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
+    elif checks != CHECKS[0]:
+        words.append(f"--rootdir={checks.absolute().parent}")
+    return words
+
+
+def _observation_options(request: ObservationRequest, output: Path) -> list[str]:
+    file = output.with_name("observe.json")
+    file.write_text(request.model_dump_json(), "utf-8")
+    return ["-p", "blackstart.plugin.observing", f"--observe={file}", f"--observations={output}"]
+
+
+def _precondition_options(planned: Act | None, scratch: str) -> list[str]:
+    if planned is None:
+        return []
+    plugin = ("-p", "blackstart.plugin.preconditions")
+    return [
+        *plugin,
+        f"--preconditions-of={planned}",
+        f"--preconditions={Path(scratch, _PROBLEMS_FILE)}",
+    ]
+
+
+def _read_preconditions(scratch: str) -> Problems:
+    try:
+        return PROBLEMS.validate_json(Path(scratch, _PROBLEMS_FILE).read_bytes())
+    except (OSError, ValueError):
+        return NOT_EVALUATED
+
+
+def _read_changed_services(
+    file: Path, act: Act | None, inventory: Inventory
+) -> result.ChangedServices:
+    """Read the changed services of the hosts that the operation affects."""
+    hosts = json.loads(file.read_bytes()) if file.exists() else {}
+    scope = scope_of(act, inventory)
+    return {host: services for host, services in hosts.items() if scope is None or host in scope}
+
+
+def _run_pytest(
+    arguments: Iterable[str], progress: Path, timeout_s: float
+) -> subprocess.CompletedProcess[str]:
+    """Run pytest and show its progress. Raises ``Unproven`` after the timeout."""
+    plugin = ("-p", "blackstart.plugin.verify", f"--progress-file={progress}")
+    try:
+        with showing_progress(progress):
+            return subprocess.run(
+                pytest_command(*arguments, *plugin),
+                env=child_environment(),
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                errors="replace",
+                timeout=timeout_s,
+                check=False,
+            )
+    except subprocess.TimeoutExpired:
+        step = last_step(progress)
+        raise Unproven(f"the checks timed out after {timeout_s:.0f} s, while {step}") from None
+
+
+def _read_forecast(file: Path) -> Expectation:
+    try:
+        return Expectation.model_validate_json(file.read_bytes())
+    except (OSError, ValueError):
+        return Expectation(error="the checks ran but wrote no forecast of the recovery")
+
+
+def _collection_errors(output: str) -> str:
+    """Extract from pytest's output each check file that failed to load, with line and reason."""
+    errors = []
+    for file, text in _NOT_COLLECTED.findall(output):
+        places = re.findall(rf"^{re.escape(file)}:\d+|(?<=line )\d+$", text, re.MULTILINE) or [file]
+        place = places[-1] if not places[-1].isdigit() else f"{file}:{places[-1]}"
+        reasons = re.findall(r"^E +(\w.*)$", text, re.MULTILINE) or ["the file cannot be loaded"]
+        errors.append(f"{place}: {reasons[-1]}; correct the file, or remove it from checks/")
+    return "\n".join(errors)
+
+
+def _setup_errors(output: str) -> str:
+    """Extract each setup error once from pytest's output, which repeats it for every check."""
+    return "\n".join(dict.fromkeys(_SETUP_ERROR.findall(output)))

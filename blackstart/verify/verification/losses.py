@@ -1,0 +1,183 @@
+"""Decide which differences from a stored state belong to a reboot, and report them as findings."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from blackstart.model.finding import CAME_BACK, Decision, Finding, Severity
+from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.assessment import Assessment, Loss
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.tolerances import path_of
+from blackstart.verify.verification.memory import GoodState
+from blackstart.verify.verification.observation import came_back_finding
+
+CONFIRM_AFTER = timedelta(minutes=30)
+"""A service that gives up within this time after a boot is a loss of that boot."""
+CONFIRMING_RUN = timedelta(minutes=5)
+"""How long the watch may take to read a host once that time is over."""
+UNREAD_FOR = timedelta(days=7)
+"""How long a good state is kept only because a part of the host cannot be read."""
+
+
+def path_of_key(host: str, key: str) -> str:
+    """Return the path that names a stored loss in ``--accept`` and in ``tolerate:``."""
+    part, _, subject = key.partition("/")
+    return path_of(host, Problem(part=part, text="", subject=subject))
+
+
+def of_that_reboot(result: Assessment, good: GoodState, now: datetime) -> Assessment:
+    """Remove what came back from a judged reboot and was changed later."""
+    if good.missing is None:
+        if good.suspects is None:
+            return result
+        good = good.without_confirmation().model_copy(update={"missing": good.suspects})
+    missing = good.missing or ()
+    new = new_losses(result, good)
+    losses = (loss for loss in result.losses if loss not in new or _has_given_up(loss, good, now))
+    parts = {key.partition("/")[0] for key in missing}
+    unread = (it for it in result.unread if it.key in parts or _is_open(it, missing))
+    return replace(result, losses=tuple(losses), unread=tuple(unread))
+
+
+def without_repairs(result: Assessment, older: Iterable[GoodState]) -> Assessment:
+    """Remove the differences that only undo the losses of an earlier reboot.
+
+    The state after that reboot is not the specification for what it had lost: a port that it had
+    blocked should be open again. The ``older`` states still judge those items.
+    """
+    missing = {key for good in older for key in good.missing or () if "/" in key}
+    losses = (loss for loss in result.losses if not missing.issuperset(loss.keys))
+    return replace(result, losses=tuple(losses))
+
+
+def _has_given_up(loss: Loss, good: GoodState, now: datetime) -> bool:
+    """Return whether a service that had come back ended before its recovery was confirmed."""
+    problem = loss.problem
+    if good.confirm_at is None or problem.key not in good.returned:
+        return False
+    if problem.ended_s is not None:
+        return now - timedelta(seconds=problem.ended_s) <= good.confirm_at
+    if good.is_of_drill:  # the drill saw it stay up, so only a crash counts, and no removal
+        has_crashed = problem.looping or problem.after == "failed"
+        return has_crashed and now <= good.confirm_at + CONFIRMING_RUN
+    return problem.looping or now <= good.confirm_at + CONFIRMING_RUN
+
+
+def new_losses(result: Assessment, good: GoodState) -> list[Loss]:
+    """Return the losses that no earlier run has reported."""
+    missing = good.missing or ()
+    return [
+        loss
+        for loss in result.losses
+        if not (_is_open(loss.problem, missing) or {*loss.keys} & {*missing})
+    ]
+
+
+def _is_open(problem: Problem, missing: Collection[str]) -> bool:
+    """Return whether a problem concerns something that has not been seen back since the reboot.
+
+    While a guest is down or cannot be read, that is true of everything in it.
+    """
+    if problem.part in missing or problem.key in missing:
+        return True
+    if not problem.guest_names:
+        return False
+    guest = f"{problem.part}/{problem.subject.partition('/')[0]}"
+    whole = {guest, f"{guest}/boot", f"{guest}/inside"}
+    if problem.key in whole:
+        return any(f"{key}/".startswith(f"{guest}/") for key in missing)
+    return not whole.isdisjoint(missing)
+
+
+def split_accepted(result: Assessment, paths: Collection[str]) -> tuple[Assessment, list[Problem]]:
+    """Return an assessment without the accepted items, and those items."""
+    accepted = [item.problem for item in result.results() if item.path in paths]
+    losses = tuple(loss for loss in result.losses if loss.problem not in accepted)
+    unread = tuple(problem for problem in result.unread if problem not in accepted)
+    return replace(result, losses=losses, unread=unread), accepted
+
+
+def state_to_keep(good: GoodState, result: Assessment, now: datetime) -> GoodState | None:
+    """Return a good state with what is still open, or ``None`` if it can be discarded."""
+    judged_at = good.judged_at or now
+    unread = {problem.key for problem in result.unread if problem.subject or not problem.final}
+    missing = {key for loss in result.losses for key in loss.keys}
+    missing |= {key for key in good.missing or () if "/" in key and key.partition("/")[0] in unread}
+    if now - judged_at < UNREAD_FOR:
+        missing |= {
+            key for key in unread if good.missing is None or "/" in key or key in good.missing
+        }
+    returned = result.changes.ages if good.missing is None else good.returned
+    update = {
+        "judged_at": judged_at,
+        "missing": tuple(sorted(missing)),
+        "returned": tuple(sorted({*returned} - missing)),
+    }
+    good = good.model_copy(update=update)
+    if good.confirm_at is None or now >= good.confirm_at:
+        good = good.without_confirmation()
+    return good if missing or good.confirm_at else None
+
+
+def loss_findings(
+    result: Assessment, good: GoodState, now: datetime, *, is_awaited: bool
+) -> Iterator[Finding]:
+    """Yield a finding for each loss and each unproven item.
+
+    A neighbour's loss blocks only between the two gates: at other times, the earlier state is too
+    old to rule out other causes.
+    """
+    source = f"compared with the state of {good.snapshot.at:%Y-%m-%d %H:%M} UTC"
+    beside, taken_at = good.beside, result.after.taken_at
+    read_at = datetime.fromtimestamp(taken_at, UTC) if taken_at else now
+    for item in result.brief_results():
+        problem, blocks = item.reason, is_awaited
+        if item.verdict is Verdict.FAIL:
+            blocks = beside is None or beside.is_planned
+            problem = _describe_loss(item.reason, item.problem, good, read_at)
+        is_stored = item.verdict is Verdict.FAIL or item.problem.subject or not item.problem.final
+        yield came_back_finding(
+            result.host,
+            item.verdict,
+            problem,
+            severity=Severity.CRITICAL if blocks else Severity.WARNING,
+            fix=item.problem.fix,
+            evidence=(source, *item.evidence),
+            items=(item.item,),
+            services=item.services,
+            path=item.path if is_stored else None,
+            touches=tuple(filter(None, (beside and beside.host, item.problem.node))),
+        )
+
+
+def without_joined_checks(findings: Iterable[Finding], decision: Decision) -> list[Finding]:
+    """Omit each failed check whose items are all lost, if the blockers for those name the check."""
+
+    def is_joined(finding: Finding) -> bool:
+        lost = {
+            name
+            for loss in decision.blockers
+            if loss.key == (CAME_BACK, finding.target) and f" {finding.check} " in loss.problem
+            for name in loss.affected
+        }
+        return finding.verdict is Verdict.FAIL and bool(finding.items) and lost >= {*finding.items}
+
+    return [finding for finding in findings if finding.path or not is_joined(finding)]
+
+
+def _describe_loss(reason: str, problem: Problem, good: GoodState, read_at: datetime) -> str:
+    if good.beside is None:
+        return f"since a reboot, {reason}"
+    if problem.ended_s is None:
+        when = f"between {local_time(good.snapshot.at)} and {local_time(good.judged_at or read_at)}"
+    else:
+        when = f"at {local_time(read_at - timedelta(seconds=problem.ended_s))}"
+    return f"{reason} (lost {when}; {good.beside.host} booted at {local_time(good.beside.at)})"
+
+
+def local_time(moment: datetime) -> str:
+    """Return a time as messages about reboots show it."""
+    return f"{moment.astimezone():%H:%M on %Y-%m-%d}"

@@ -1,0 +1,187 @@
+"""The gates around the owner's own reboot or cold start: ``--before`` and ``--after``."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError, UsageError
+from blackstart.model.act import COLD_START, Act
+from blackstart.model.finding import CAME_BACK, Finding
+from blackstart.model.inventory import Inventory
+from blackstart.model.quantities import format_duration
+from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.verify.verification.losses import path_of_key
+from blackstart.verify.verification.memory import HostMemory, PlannedReboot
+from blackstart.verify.verification.observation import Observations, came_back_finding
+from blackstart.verify.verification.previous_boot import read_boot
+
+POLL_S = 5.0
+SHUTDOWN_BUDGETS = 6
+"""How many boot budgets a shutdown may take. Proxmox VE waits three minutes for each guest that
+ignores the power button, and systemd forces the reboot after 30."""
+JUST_REBOOTED = timedelta(hours=1)
+
+
+def with_planned_reboot(
+    memories: Mapping[str, HostMemory], node: str, run_began: datetime
+) -> dict[str, HostMemory]:
+    """Note a node's present boot and its neighbours' states, for ``--after reboot``."""
+    if node not in memories or (latest := memories[node].latest) is None:
+        return dict(memories)
+    planned = PlannedReboot(at=datetime.now(UTC), boot_id=latest.boot_id, run_began=run_began)
+    return {
+        host: memory.model_copy(
+            update={"planned": planned} if host == node else {"pinned": memory.latest}
+        )
+        for host, memory in memories.items()
+    }
+
+
+def with_planned_cold_start(
+    memories: Mapping[str, HostMemory], nodes: Iterable[str], run_began: datetime
+) -> dict[str, HostMemory]:
+    """Note each node's present boot, unless its own reboot is already planned in that boot."""
+    result = dict(memories)
+    for node in memories.keys() & nodes:
+        latest, plan = memories[node].latest, _valid_plan(memories[node])
+        if latest and (plan is None or plan.is_cold_start or plan.boot_id != latest.boot_id):
+            plan = PlannedReboot(
+                at=datetime.now(UTC),
+                boot_id=latest.boot_id,
+                run_began=run_began,
+                is_cold_start=True,
+            )
+            result[node] = memories[node].model_copy(update={"planned": plan})
+    return result
+
+
+def _valid_plan(memory: HostMemory) -> PlannedReboot | None:
+    return memory.valid_plan(datetime.now(UTC))
+
+
+def neighbours_read_before(node: str, memories: Mapping[str, HostMemory]) -> list[str]:
+    """Return the other hosts that the ``--before`` of a node's reboot could read."""
+    plan = _valid_plan(memories[node])
+    if plan is None or (since := plan.run_began) is None:
+        return []
+    return [host for host, it in memories.items() if host != node and it.at and it.at >= since]
+
+
+def check_accepted(
+    paths: Iterable[str], memories: Mapping[str, HostMemory], of_drills: Iterable[str] = ()
+) -> None:
+    """Raise ``UsageError`` unless each path of ``--accept`` names an open loss."""
+    known = {
+        path_of_key(host, key)
+        for host, memory in memories.items()
+        for good in memory.good
+        for key in good.missing or ()
+    }
+    known.update(filter(None, of_drills))
+    for path in paths:
+        if path not in known:
+            choices = f"choose from: {join_first_names(sorted(known))}"
+            remedy = choices if known else "none is open, so leave the option out"
+            raise UsageError(f"--accept {path!r} is not an open loss of a reboot; {remedy}")
+
+
+def planned_node(inventory: Inventory, memories: Mapping[str, HostMemory]) -> str:
+    """Return the node of the latest ``--before reboot``, or the only one. Raises ``UsageError``."""
+    plans = {
+        host: plan.at
+        for host, memory in memories.items()
+        if (plan := _valid_plan(memory)) and not plan.is_cold_start
+    }
+    if not plans and len(inventory.nodes) != 1:
+        raise UsageError(
+            "--after reboot: --before reboot:NODE has not run in the last day; write reboot: and "
+            f"one of {', '.join(inventory.nodes)}, or write cold-start"
+        )
+    return max(plans, key=plans.__getitem__) if plans else next(iter(inventory.nodes))
+
+
+def nodes_that_boot(act: Act, inventory: Inventory) -> tuple[str, ...]:
+    """Return the nodes whose boots ``--after`` judges; for a cold start, all with a login."""
+    if act.kind == COLD_START:
+        return tuple(filter(inventory.ssh_of, inventory.nodes))
+    return (act.node,) if act.node else ()
+
+
+def _boot_to_leave(memory: HostMemory) -> str:
+    """Return the boot id that must change; none if another run has just seen the reboot."""
+    if plan := _valid_plan(memory):
+        return plan.boot_id
+    if memory.boot and datetime.now(UTC) - memory.boot.at < JUST_REBOOTED:
+        return ""
+    return memory.latest.boot_id if memory.latest else ""
+
+
+def wait_for_reboot(
+    runner: CommandRunner,
+    host: str,
+    memory: HostMemory,
+    budget_s: float,
+    report: Callable[[str], None],
+) -> Finding | None:
+    """Wait until a host is in a new boot, and return a finding if it is not.
+
+    The host has its budget to begin the shutdown, and its budget again to accept a login.
+    """
+    if memory.latest is None and not memory.good:
+        problem = f"no state of {host} was kept before the reboot, so nothing can be compared"
+        fix = f"next time, run verify --before reboot:{host} first, as root or a sudo user"
+        return came_back_finding(host, Verdict.UNPROVEN, problem, fix=fix)
+    old, budget = _boot_to_leave(memory), format_duration(budget_s)
+    deadline, went_down = time.monotonic() + budget_s, False
+    shutdown_ends: float | None = None
+    if memory.boot is None or memory.boot.boot_id == old:
+        report(f"waiting for {host} to reboot (at most {budget})")
+    while True:
+        try:
+            if (boot := read_boot(runner, host)).id != old and not boot.is_stopping:
+                return None
+            verdict, problem = Verdict.UNPROVEN, f"{host} has not rebooted within {budget}"
+            if boot.is_stopping:
+                problem = f"{host} is still shutting down; `systemctl list-jobs` shows why"
+                if shutdown_ends is None:
+                    report(f"{host} is shutting down")
+                    shutdown_ends = time.monotonic() + SHUTDOWN_BUDGETS * budget_s
+                deadline, went_down = shutdown_ends, False
+        except DriverError as error:
+            verdict, problem = Verdict.FAIL, f"{host} did not come back within {budget}: {error}"
+            runner.forget(host)
+            if not went_down:
+                deadline, went_down = time.monotonic() + budget_s, True
+        if time.monotonic() >= deadline:
+            return came_back_finding(host, verdict, problem)
+        time.sleep(POLL_S)
+
+
+def wait_for_login(runner: CommandRunner, host: str, deadline: float) -> None:
+    """Wait until a guest or neighbour accepts a login; the run reports one that does not."""
+    while time.monotonic() < deadline:
+        with suppress(DriverError):
+            read_boot(runner, host)
+            return
+        runner.forget(host)
+        time.sleep(POLL_S)
+
+
+def missing_comparison(host: str, seen: Observations) -> Iterator[Finding]:
+    """Yield an unproven finding unless this run or an earlier one judged the host's reboot."""
+    observed = seen.hosts.get(host)
+    if observed is None:
+        reason = seen.errors.get(host, "that needs root or sudo")
+        yield came_back_finding(
+            host, Verdict.UNPROVEN, f"the state of {host} was not read: {reason}"
+        )
+    elif all(finding.check != CAME_BACK for finding in observed.findings):
+        boot = observed.memory.boot
+        if boot is None or (boot.verdict is Verdict.UNPROVEN and not boot.accepted):
+            problem = boot.summary if boot else f"no reboot of {host} was observed"
+            yield came_back_finding(host, Verdict.UNPROVEN, problem)

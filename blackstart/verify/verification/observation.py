@@ -1,0 +1,99 @@
+"""The records that ``verify`` exchanges with the pytest child which observes the hosts."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from pydantic import AwareDatetime, Field
+
+from blackstart.model.act import Act
+from blackstart.model.cluster import Cluster, View
+from blackstart.model.coverage import Coverage
+from blackstart.model.finding import CAME_BACK, Breaks, Finding, Severity
+from blackstart.model.observed import Record
+from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.dns_losses import DnsLoss
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.monitors.baseline import Baseline
+from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.verify.verification.memory import HostMemory
+
+
+class ObservationRequest(Record):
+    """The hosts to observe.
+
+    Attributes:
+        awaited: The nodes of ``--after``, and then their guests.
+        accepted: The paths of the losses that ``--accept`` names.
+        planned: The nodes of ``--before``.
+        began: The start of the run, which is the time of every state that it stores.
+        expected: The open findings of the ``drills``, whose items are read again.
+        operation: The operation of ``--before``.
+        upgraded: For ``--after upgrade``, the monitors' baseline of each host.
+    """
+
+    memories: dict[str, HostMemory] = Field(default_factory=dict)
+    awaited: tuple[str, ...] = ()
+    is_unattended: bool = False
+    accepted: tuple[str, ...] = ()
+    planned: tuple[str, ...] = ()
+    began: AwareDatetime = Field(default_factory=lambda: datetime.now(UTC))
+    expected: tuple[Deficiency, ...] = ()
+    drills: Path = Path()
+    operation: Act | None = None
+    upgraded: tuple[Baseline, ...] = ()
+    open_monitor_findings: tuple[Finding, ...] = ()
+
+
+class ItemReading(Record):
+    """The present state of what a drill has lost."""
+
+    works: bool
+    is_cause_gone: bool = False
+
+
+class HostObservation(Record):
+    """A host's present state, its updated memory, and the findings about its reboots.
+
+    ``accepted`` has the names of the units, containers and other items that this run accepted.
+    """
+
+    state: HostState
+    memory: HostMemory
+    findings: tuple[Finding, ...] = ()
+    accepted: tuple[str, ...] = ()
+    beside: dict[str, Coverage] = Field(default_factory=dict)
+    """What came back on this host, by the neighbour whose reboot it was compared for."""
+    moves: dict[str, tuple[str, ...]] = Field(default_factory=dict)
+    """What has moved away from this host, by the same neighbours."""
+    dns_losses: tuple[DnsLoss, ...] = ()
+
+
+class Observations(Record):
+    """The hosts that were read, the errors of the others, and the remaining findings."""
+
+    hosts: dict[str, HostObservation] = Field(default_factory=dict)
+    errors: dict[str, str] = Field(default_factory=dict)
+    findings: tuple[Finding, ...] = ()
+    items: dict[str, ItemReading] = Field(default_factory=dict)
+    """The items of the expected findings, by ID."""
+    views: dict[str, View] | None = Field(default=None, exclude=True)
+    """What each machine reports about its clusters, if that was read."""
+    known_clusters: tuple[Cluster, ...] = Field(default=(), exclude=True)
+    """The clusters of an earlier run that have a member on a host which cannot be read now."""
+
+
+def came_back_finding(host: str, verdict: Verdict, problem: str = "", **more: Any) -> Finding:
+    """Return a result of the check that a host came back."""
+    return Finding(
+        check=CAME_BACK,
+        target=host,
+        verdict=verdict,
+        severity=more.pop("severity", Severity.CRITICAL),
+        breaks=Breaks.BOOT,
+        claim="After a reboot, the host runs, answers, keeps and filters what it did before.",
+        problem=problem,
+        **more,
+    )

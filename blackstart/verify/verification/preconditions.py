@@ -1,0 +1,190 @@
+"""Apply the preconditions of drills to ``verify --before``.
+
+Their findings describe one moment, so only that run has them: the site's record, its status and the
+watch do not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from pydantic import TypeAdapter
+
+from blackstart.drills.preconditions.locks import lock_problems
+from blackstart.drills.preconditions.never_down import never_down_problems
+from blackstart.drills.preconditions.power import (
+    declared_readings,
+    monitored_readings,
+    power_problems,
+)
+from blackstart.drills.preconditions.problem import Effect, Problem
+from blackstart.drills.preconditions.reach import find_reach
+from blackstart.drills.preconditions.work import work_problems
+from blackstart.model.act import COLD_START, REBOOT, Act
+from blackstart.model.circumstances import Activity
+from blackstart.model.facts import SiteFacts
+from blackstart.model.finding import SERVICE_ANSWERS, Breaks, Finding, Origin, Severity
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.impact import impact
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import propagate_unknown
+from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.redundancy import GROUP, NEVER_DOWN
+from blackstart.model.subjects import hosts_with_login, subject
+from blackstart.model.verdict import Verdict
+from blackstart.runtime.redaction import mask
+
+WORK, LOCKS = "no_work_is_interrupted", "no_guest_in_use_is_locked"
+POWER, GROUPS = "ups_is_on_mains", "never_down_groups_keep_a_member"
+CLAIMS = {
+    WORK: (Breaks.DATA, "The operation interrupts no backup, migration or upgrade."),
+    LOCKS: (Breaks.DATA, "No guest that the operation affects is locked."),
+    POWER: (Breaks.BOOT, "Each UPS of the hosts that go down is on mains power."),
+    GROUPS: (Breaks.REDUNDANCY, "Every `never_down` group keeps a working member."),
+}
+_RESULTS = {
+    Effect.BLOCKS: (Verdict.FAIL, Severity.CRITICAL),
+    Effect.WARNS: (Verdict.FAIL, Severity.WARNING),
+    Effect.UNPROVEN: (Verdict.UNPROVEN, Severity.CRITICAL),
+    Effect.GAP: (Verdict.UNPROVEN, Severity.WARNING),
+}
+
+Problems = dict[str, list[Problem]]
+"""The problems of each precondition that applies to a site, by the name of its check."""
+PROBLEMS: TypeAdapter[Problems] = TypeAdapter(Problems)
+NOT_EVALUATED: Problems = {
+    WORK: [
+        Problem(
+            effect=Effect.UNPROVEN,
+            key="site",
+            text="could not determine whether a backup or other work is running",
+        )
+    ]
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshots:
+    """What the checks have read."""
+
+    inventory: Inventory
+    facts: SiteFacts
+    boots: Mapping[str, HostBootFacts]
+    readiness: HypervisorAndBmcFacts
+
+
+def find_problems(
+    act: Act, snapshots: Snapshots, read: Callable[..., Activity], services: Iterable[Finding] = ()
+) -> Problems:
+    """Evaluate the preconditions. ``read`` is ``read_activity``, bound to the site."""
+    inventory, facts, proxmox = snapshots.inventory, snapshots.facts, snapshots.readiness.proxmox
+    down = impact(act, inventory, facts)
+    storages = proxmox.storages.value if proxmox else None
+    reach = find_reach(down, facts, snapshots.boots, storages or ())
+    activity = _read_what_answers(snapshots, read)
+    problems = {WORK: work_problems(reach, activity.tasks, activity.work)}
+    if inventory.proxmox is not None:
+        problems[LOCKS] = lock_problems(reach, facts, activity.tasks.value or ())
+    readings = declared_readings(inventory, activity.ups)
+    readings += monitored_readings(inventory, snapshots.boots, down.hosts)
+    if readings:
+        # A power failure is a good reason to shut a whole site down.
+        is_shutdown = act.kind == COLD_START
+        problems[POWER] = [
+            problem.model_copy(update={"effect": Effect.WARNS})
+            if is_shutdown and problem.effect is Effect.BLOCKS
+            else problem
+            for problem in power_problems(readings, down.hosts)
+        ]
+    if inventory.never_down and act.kind != COLD_START:
+        problems[GROUPS] = _group_problems(act, snapshots, services)
+    return problems
+
+
+def _read_what_answers(snapshots: Snapshots, read: Callable[..., Activity]) -> Activity:
+    """Read the activity, without waiting again for a host or API that has just failed."""
+    inventory, facts = snapshots.inventory, snapshots.facts
+    hosts = hosts_with_login(inventory)
+    silent = {
+        host: propagate_unknown(boot.mounted)
+        for host, boot in snapshots.boots.items()
+        if host in hosts and boot.mounted.because and not any(fact.known for _, fact in boot)
+    }
+    online = facts.proxmox_cluster.online if inventory.proxmox and facts.proxmox_cluster else None
+    activity = read(
+        [host for host in hosts if host not in silent], with_tasks=bool(online and online.known)
+    )
+    tasks = propagate_unknown(online) if online and not online.known else activity.tasks
+    return Activity(tasks, {**activity.work, **silent}, activity.ups)
+
+
+def _group_problems(act: Act, snapshots: Snapshots, services: Iterable[Finding]) -> list[Problem]:
+    """Return each group's first problem. An upgrade reboots the nodes one at a time."""
+    inventory, facts = snapshots.inventory, snapshots.facts
+    answers = {
+        subject("service", finding.target): finding.verdict is Verdict.PASS
+        for finding in services
+        if finding.check == SERVICE_ANSWERS and finding.verdict is not Verdict.UNPROVEN
+    }
+    problems = [
+        problem
+        for node in ([act.node] if act.node else inventory.nodes)
+        for problem in never_down_problems(
+            impact(Act(kind=REBOOT, node=node), inventory, facts), facts, answers
+        )
+    ]
+    worst: dict[str, Problem] = {}
+    for problem in sorted(problems, key=lambda problem: [*Effect].index(problem.effect)):
+        worst.setdefault(problem.key, problem)
+    return [*worst.values()]
+
+
+def precondition_findings(
+    problems: Problems, act: Act, inventory: Inventory, checked: Sequence[Finding]
+) -> Iterator[Finding]:
+    """Yield a finding for each problem, so that each can be accepted alone, or else a pass.
+
+    A ``never_down`` group is left out if a finding of the checks already blocks for it.
+    """
+    target = act.node or inventory.site
+    degraded = {
+        item
+        for finding in checked
+        if finding.check == "clusters_can_lose_the_host" and act.node in (None, finding.target)
+        for item in finding.items
+    }
+    for check, own in problems.items():
+        breaks, claim = CLAIMS[check]
+        passed = Finding(
+            check=check,
+            target=target,
+            verdict=Verdict.PASS,
+            severity=Severity.CRITICAL,
+            breaks=breaks,
+            claim=claim,
+            origin=Origin.PRECONDITION,
+        )
+        reported = [problem for problem in own if problem.effect is not Effect.NONE]
+        if not reported:
+            yield passed
+        for problem in reported:
+            if check != GROUPS or f"{GROUP}/{NEVER_DOWN}{problem.key}" not in degraded:
+                yield _with_problem(passed, problem)
+
+
+def _with_problem(finding: Finding, problem: Problem) -> Finding:
+    verdict, severity = _RESULTS[problem.effect]
+    fix = problem.fix
+    if finding.check == LOCKS:
+        fix = f"wait for its task to finish; if it has none, run on {problem.host}: {fix}"
+    return finding.model_copy(
+        update={
+            "verdict": verdict,
+            "severity": severity,
+            "problem": mask("; ".join(filter(None, (problem.text, problem.reason)))),
+            "fix": fix,
+            "items": (problem.key,),
+            "because": problem.because,
+        }
+    )

@@ -1,0 +1,283 @@
+"""Read which boot a host is in, how the previous one ended, and what the owner had stopped."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from blackstart.drivers import sections
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError
+from blackstart.observe.hoststate.changes import Problem
+from blackstart.observe.hoststate.model import DIGEST_DIGITS, Container, HostState
+from blackstart.verify.verification.removals import Removal, find_removals, removal_scripts
+
+# The message ids of systemd's catalog.
+SHUTDOWN, STOPPED = "98268866d1d54a499c4e98921d93bc40", "9d1aaa27d60140bd96365438aad20286"
+STARTING, STARTED = "7d4958e842da4a758f6c1cdc7b36dcc5", "39f53479d3a045ac8e11786248231fbf"
+START_FAILED = "be02cf6855d2428ba40df7e9d022f03d"
+SUCCEEDED, FAILED = "7ad2d189f7e94e70a38c781354912448", "d9b373ed55a64feb8242e02dbe79a49c"
+_EVENTS = (STOPPED, STARTING, STARTED, START_FAILED, SUCCEEDED, FAILED)
+STOP_TIMEOUT_S = 100.0
+"""How long a unit may take to stop after one that it is bound to has ended."""
+_SAME_S = 1.0
+_OF_USER = "user:"
+"""The prefix that tells a user's unit from the system's unit of the same name."""
+TARGET_DELAY_S = 5.0
+"""How long after the start of a shutdown systemd may log that it stopped the default target."""
+_STOP_CODES = ("0", "137", "143")
+_SH = sections.ShellFile(__file__)
+
+
+@dataclass(frozen=True, slots=True)
+class Boot:
+    """A host's current boot. ``at`` is on this computer's clock."""
+
+    id: str
+    at: datetime
+    is_root: bool = True
+    is_stopping: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PreviousBoot:
+    """Whether the previous boot ended cleanly, and what the owner has stopped or removed.
+
+    ``removals`` has the package with which a unit or port was removed, by its key.
+    """
+
+    clean: bool | None = None
+    units: frozenset[str] = frozenset()
+    containers: frozenset[str] = frozenset()
+    removals: Mapping[str, Removal] = field(default_factory=dict)
+
+    def excuses(self, problem: Problem, before: HostState) -> bool:
+        """Return whether a lost unit or container was stopped or removed on purpose."""
+        if problem.key in self.removals:
+            return self.removals[problem.key].is_named
+        if problem.part == "containers":
+            container = (before.containers.value or {}).get(problem.subject)
+            return container is not None and container.name in self.containers
+        if problem.part == "podman":
+            return any({unit, _OF_USER + unit} & self.units for unit in problem.needs)
+        return problem.part in ("units", "user_units") and _unit_of(problem) in self.units
+
+
+def _unit_of(problem: Problem) -> str:
+    if problem.part == "user_units":
+        return _OF_USER + problem.owner
+    return problem.subject if problem.part == "units" else problem.owner
+
+
+class LostItems(NamedTuple):
+    """The lost units, each with those that it requires, and the lost containers.
+
+    They ran at the Unix time ``since``. See ``read_previous_boot`` for ``settled_at``.
+    """
+
+    since: float
+    settled_at: float
+    requires: Mapping[str, Sequence[str]]
+    containers: Sequence[Container]
+
+
+class _Entry(NamedTuple):
+    boot: str
+    at: float
+    message: str
+    unit: str
+
+
+def _run(runner: CommandRunner, host: str, **scripts: str) -> dict[str, tuple[str, ...]]:
+    wanted = [sections.shell_section(name, 60, text) for name, text in scripts.items()]
+    timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
+    answers = sections.run(runner, host, wanted, timeout_s=timeout_s)
+    return {name: it.lines if it.error is None else () for name, it in answers.items()}
+
+
+def read_boot(runner: CommandRunner, host: str) -> Boot:
+    """Read a host's boot id and age. Raises ``DriverError``."""
+    try:
+        boot, age_s, user, *state = _run(runner, host, boot=_SH("boot"))["boot"]
+        at = datetime.now(UTC) - timedelta(seconds=int(age_s))
+    except (ValueError, OverflowError):
+        raise DriverError(f"{host}: its boot id cannot be read") from None
+    return Boot(boot, at, user == "0", state == ["stopping"])
+
+
+def read_previous_boot(
+    runner: CommandRunner,
+    host: str,
+    before: HostState,
+    lost: Collection[Problem],
+    settled_at: float,
+) -> PreviousBoot:
+    """Read what has happened to lost units and containers since the earlier state.
+
+    ``settled_at`` is the host's time from which a stop in the present boot counts as the owner's.
+    Raises ``DriverError``.
+    """
+    known = before.units.value.units if before.units.value else {}
+    names = {*map(_unit_of, lost)}
+    requires = {name: known[name].requires for name in names if name in known}
+    docker = before.containers.value or {}
+    containers = [
+        docker[it.subject] for it in lost if it.part == "containers" and it.subject in docker
+    ]
+    events = [f"MESSAGE_ID={message}" for message in _EVENTS]
+    units = [f"UNIT={unit}" for name, needed in requires.items() for unit in (name, *needed)]
+    matches = ["_PID=1", *events, *units] if units else []
+    if of_users := [name for name in names if name.startswith(_OF_USER) and name != _OF_USER]:
+        requires |= dict.fromkeys(of_users, ())
+        matches += ["+", *events] if matches else events
+        matches += [f"USER_UNIT={name.removeprefix(_OF_USER)}" for name in of_users]
+    since = {"SINCE": before.taken_at}
+    scripts = {"shutdown": _SH("shutdown", **since, SHUTDOWN=SHUTDOWN, STOPPED=STOPPED)}
+    if matches:
+        scripts["units"] = _SH("units", **since, MATCHES=shlex.join(matches))
+    if containers:
+        scripts["docker"] = _SH("docker")
+        scripts["scopes"] = _SH("scopes", **since, MATCHES=shlex.join(events))
+    items = LostItems(before.taken_at, settled_at, requires, containers)
+    output = _run(runner, host, **scripts, **removal_scripts(before, lost))
+    previous, removals = parse_previous_boot(output, items), find_removals(output, before, lost)
+    # The package manager stops a unit as the owner would, even if it was not asked to.
+    stopped = frozenset(unit for unit in previous.units if f"units/{unit}" not in removals)
+    return replace(previous, units=stopped, removals=removals)
+
+
+def parse_previous_boot(output: Mapping[str, Sequence[str]], items: LostItems) -> PreviousBoot:
+    """Interpret the script's output. Without a persistent journal, no earlier stop is known."""
+    entries = [*_parse_entries(output["shutdown"])]
+    last = next((entry for entry in entries if not entry.message), None)
+    began = {it.boot: it.at - TARGET_DELAY_S for it in entries if it.message == STOPPED}
+    began |= {it.boot: it.at for it in reversed(entries) if it.message == SHUTDOWN}
+    ends = ({last.boot: last.at} | began) if last else {}
+    times = _OwnerTimes(items.since, ends, items.settled_at)
+    units = _stopped_units([*_parse_entries(output.get("units", ()))], items, times)
+    docker = _Docker.parse(output.get("docker", ()), output.get("scopes", ()))
+    return PreviousBoot(
+        clean=last.boot in began if last else None,
+        units=frozenset(units),
+        containers=frozenset(it.name for it in items.containers if docker.was_ended(it, times)),
+    )
+
+
+def _parse_entries(lines: Iterable[str]) -> Iterator[_Entry]:
+    for line in lines:
+        with suppress(ValueError, LookupError, TypeError):
+            it = json.loads(line)
+            at = int(it["__REALTIME_TIMESTAMP"]) / 1e6
+            unit = _OF_USER + it["USER_UNIT"] if "USER_UNIT" in it else str(it.get("UNIT", ""))
+            yield _Entry(it["_BOOT_ID"], at, it.get("MESSAGE_ID", ""), unit)
+
+
+@dataclass(frozen=True, slots=True)
+class _OwnerTimes:
+    """The times at which a stop is neither part of a shutdown nor of a boot."""
+
+    since: float
+    shutdowns: Mapping[str, float]
+    settled_at: float
+
+    def precedes_shutdown(self, at: float) -> bool:
+        return self.since <= at < min(self.shutdowns.values(), default=0.0)
+
+    def has_entry(self, entry: _Entry) -> bool:
+        if entry.boot in self.shutdowns:
+            return entry.at <= self.shutdowns[entry.boot]
+        return entry.at >= self.settled_at
+
+
+def _stopped_units(entries: list[_Entry], items: LostItems, times: _OwnerTimes) -> Iterator[str]:
+    """Yield the units whose last event is a stop that did not follow another unit's end."""
+    stops = [entry for entry in entries if entry.message == STOPPED]
+    unasked_ends = [
+        end
+        for end in entries
+        if end.message in (SUCCEEDED, FAILED)
+        and not any(stop.unit == end.unit and abs(stop.at - end.at) < _SAME_S for stop in stops)
+    ]
+    jobs = {entry.unit: entry for entry in entries if entry.message not in (SUCCEEDED, FAILED)}
+    for unit, required in items.requires.items():
+        entry = jobs.get(unit)
+        if entry is None or entry.message != STOPPED or not times.has_entry(entry):
+            continue
+        ends = (end for end in unasked_ends if end.unit in required)
+        if not any(0 <= entry.at - end.at < STOP_TIMEOUT_S for end in ends):
+            yield unit
+
+
+@dataclass
+class _Docker:
+    """Docker's containers, the directory that holds them, and the last event of each one's scope.
+
+    ``is_complete`` means that Docker lists every container in that directory; after a change of its
+    storage driver, it does not.
+    """
+
+    containers: dict[str, list[str]] = field(default_factory=dict)
+    stopped_by_hand: set[str] = field(default_factory=set)
+    scopes: dict[str, _Entry] = field(default_factory=dict)
+    created_at: float = 0.0
+    changed_at: float = 0.0
+    is_complete: bool = False
+
+    @classmethod
+    def parse(cls, lines: Sequence[str], scopes: Iterable[str]) -> _Docker:
+        docker = cls()
+        for line in lines:
+            match line.split():
+                case ["container", name, *fields] if len(fields) == 5:
+                    docker.containers[name.removeprefix("/")] = fields
+                case ["by-hand", identifier]:
+                    docker.stopped_by_hand.add(identifier)
+                case ["directory", created, changed, count]:
+                    with suppress(ValueError):
+                        docker.created_at, docker.changed_at = float(created), float(changed)
+                        docker.is_complete = int(count) == len(docker.containers)
+        for entry in _parse_entries(scopes):
+            docker.scopes[entry.unit.removeprefix("docker-")[:DIGEST_DIGITS]] = entry
+        return docker
+
+    def was_ended(self, container: Container, times: _OwnerTimes) -> bool:
+        """Return whether the owner has stopped or removed a container."""
+        if container.name not in self.containers:
+            return self._was_removed(container, times)
+        identifier, status, oom_killed, code, finished = self.containers[container.name]
+        if (status, oom_killed) != ("exited", "false"):
+            return False
+        at, by_hand = (
+            datetime.fromisoformat(finished).timestamp(),
+            identifier in self.stopped_by_hand,
+        )
+        if times.precedes_shutdown(at):
+            return by_hand or code in _STOP_CODES
+        return by_hand and at >= times.settled_at
+
+    def _was_removed(self, container: Container, times: _OwnerTimes) -> bool:
+        """Return whether a container is gone although Docker still has the same data."""
+        if not (self.is_complete and 0 < self.created_at <= times.since <= self.changed_at):
+            return False
+        present = {fields[0][:DIGEST_DIGITS] for fields in self.containers.values()}
+        is_owners = {
+            identifier: entry.message != STARTED and times.has_entry(entry)
+            for identifier, entry in self.scopes.items()
+            if identifier not in present
+        }
+        if times.precedes_shutdown(self.changed_at):
+            return is_owners.get(container.id, True)
+        if container.restart == "remove":  # it also vanishes when it crashes
+            return False
+        if container.id not in is_owners:
+            return times.settled_at <= times.since  # the host has not rebooted
+        # A container that vanished in the shutdown may have been this one's replacement.
+        boot = self.scopes[container.id].boot
+        return is_owners[container.id] and all(
+            is_owners[other] for other in is_owners if self.scopes[other].boot == boot
+        )

@@ -1,0 +1,67 @@
+"""The services of a site: those that its hosts run, and whether the declared ones answer."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+
+from blackstart.model.finding import SERVICE_ANSWERS, Breaks, Finding, Severity
+from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import subject
+from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subjects.units import should_stay_active
+from blackstart.observe.probes.base import ProbeResult
+from blackstart.runtime.redaction import mask
+
+_PLUMBING = re.compile(r"(systemd-|dbus|polkit|user@|containerd\.|.*getty).*")
+
+
+def service_names(state: HostState) -> list[str]:
+    """Return a host's running services and containers, without those of the system itself."""
+    units = state.units.value.units if state.units.value else {}
+    containers = (state.containers.value or {}).values()
+    names = {
+        name
+        for name, it in units.items()
+        if name.endswith(".service") and it.sub == "running" and not _PLUMBING.fullmatch(name)
+        if should_stay_active(name, units)
+    }
+    names |= {it.name for it in containers if it.status == "running" and not it.temporary}
+    return sorted(
+        names | {it.name for it in (state.engines.value or {}).values() if it.engine != "docker"}
+    )
+
+
+def services_to_ask(inventory: Inventory) -> dict[str, str]:
+    """Map each service's probe subject to its name, unless its guest is declared as off."""
+    off = {name for name, guest in inventory.guests.items() if not guest.running}
+    return {subject("service", k): k for k, it in inventory.services.items() if it.host not in off}
+
+
+def service_findings(
+    inventory: Inventory,
+    answers: Mapping[str, ProbeResult | Exception],
+    unreachable: Collection[str],
+) -> Iterator[Finding]:
+    """Yield a finding for each service; unproven if this computer may be cut off."""
+    for full_name, name in services_to_ask(inventory).items():
+        service, answer = inventory.services[name], answers[full_name]
+        place, verdict, problem = service.http or service.tcp, Verdict.PASS, ""
+        if isinstance(answer, Exception):
+            verdict, problem = Verdict.UNPROVEN, f"{name} ({place}) could not be asked: {answer}"
+        elif not answer.ok:
+            verdict = Verdict.UNPROVEN if service.host in unreachable else Verdict.FAIL
+            problem = f"the declared service {name} is down: {place}: {answer.detail}"
+        yield Finding(
+            check=SERVICE_ANSWERS,
+            target=name,
+            verdict=verdict,
+            severity=Severity.CRITICAL,
+            breaks=Breaks.BOOT,
+            claim="Every service under `services:` answers now.",
+            problem=mask(problem),
+            evidence=(f"inventory: services.{name}",),
+            fix=f"start {name}, or correct its entry under `services:`" * (verdict is Verdict.FAIL),
+            touches=(service.host or inventory.site,),
+        )

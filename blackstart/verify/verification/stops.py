@@ -1,0 +1,121 @@
+"""Find what the owner has stopped or removed on purpose, on a host or in its guests."""
+
+from __future__ import annotations
+
+import glob
+import shlex
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
+from datetime import date
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.errors import DriverError
+from blackstart.model.finding import LEFT_STOPPED, Breaks, Finding, Severity
+from blackstart.model.inventory import Tolerance
+from blackstart.model.verdict import Verdict
+from blackstart.observe.hoststate.assessment import Assessment
+from blackstart.observe.hoststate.changes import STOPPED, Problem, join_first_names
+from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside
+from blackstart.observe.hoststate.guests.compare import guests_of
+from blackstart.observe.hoststate.guests.model import Guest
+from blackstart.observe.hoststate.guests.reader import guest_runner
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subject import as_user
+from blackstart.verify.verification.losses import path_of_key
+from blackstart.verify.verification.memory import GoodState
+from blackstart.verify.verification.previous_boot import read_previous_boot
+
+
+def read_stops_in_guests(
+    runner: CommandRunner, result: Assessment, lost: Collection[Problem], settled_at: float
+) -> Iterator[str]:
+    """Yield the keys of the losses inside guests that the guests' journals show to be stops."""
+    present = guests_of(result.after)
+    for key, guest in guests_of(result.before).items():
+        inner = {it.key: it.inner for it in lost if it.inner and it.guest_names[0] == guest.id}
+        if inner and (before := result.before.guest_states.get(key)):
+            with suppress(DriverError):  # without evidence, they remain losses
+                inside = guest_runner(runner, result.host, present.get(key, guest))
+                previous = read_previous_boot(inside, guest.id, before, inner.values(), settled_at)
+                yield from (key for key, it in inner.items() if previous.excuses(it, before))
+
+
+def excuse(host: str, keys: Iterable[str]) -> Iterator[Tolerance]:
+    """Yield tolerances for deliberate stops, which also cover their ports, answers and data."""
+    for key in keys:
+        path = glob.escape(path_of_key(host, key))
+        yield Tolerance(path=path, reason="stopped on purpose", until=date.max)
+
+
+def deliberate_stops(result: Assessment, good: GoodState) -> list[Problem]:
+    """Return what the owner has stopped, with the command that starts it, or has removed."""
+    stops = [problem for problem in result.warnings if problem.kind == STOPPED]
+    for problem, _ in result.tolerated:
+        own = problem.inner or problem
+        if problem.key not in good.stopped or own.part == "podman":  # its unit is reported
+            continue
+        if problem.key in good.packages:
+            continue
+        name = f"container {own.subject}" if own.part == "containers" else own.subject
+        if guest := _guest_of(problem, result.after):
+            name = f"in {guest.label}, {name}"
+            start = _start_command(own, result.after.guest_states[guest.key])
+            fix = on_its_node(guest, run_inside(guest, start))
+        else:
+            fix = _start_command(own, result.after)
+        what = "stopped on purpose, and is still off" if fix else "removed on purpose"
+        stops.append(problem.model_copy(update={"text": f"{name} was {what}", "fix": fix}))
+    return [*stops, *_removed_packages(good)]
+
+
+def _removed_packages(good: GoodState) -> Iterator[Problem]:
+    """Yield each package that the owner has removed, with the units and ports that went with it."""
+    items: dict[str, list[str]] = {}
+    for key, package in sorted(good.packages.items()):
+        if key in good.stopped:
+            items.setdefault(package, []).append(
+                key.removeprefix("units/").replace("ports/", "port ")
+            )
+    for package, names in items.items():
+        text = f"the package {package} was removed on purpose, with {join_first_names(names)}"
+        yield Problem(part="packages", text=text, subject=f"the package {package}")
+
+
+def _guest_of(problem: Problem, state: HostState) -> Guest | None:
+    entered = (guest for key, guest in guests_of(state).items() if key in state.guest_states)
+    return next((guest for guest in entered if guest.id in problem.guest_names[:1]), None)
+
+
+def _start_command(problem: Problem, state: HostState) -> str:
+    """Return the command that starts a unit or container; nothing if it no longer exists."""
+    units = state.units.value
+    if problem.part == "containers":
+        container = (state.containers.value or {}).get(problem.subject)
+        return shlex.join(["docker", "start", container.name]) if container else ""
+    user, _, name = problem.subject.rpartition("/")
+    start = shlex.join(["systemctl", "start", "--", name])
+    if user:
+        return as_user(shlex.quote(user), start)
+    if units is None or not units.is_installed(name):
+        return ""
+    if name in units.units and units.units[name].file == "masked":
+        return f"{shlex.join(['systemctl', 'unmask', '--', name])} && {start}"
+    return start
+
+
+def stop_findings(result: Assessment, good: GoodState) -> Iterator[Finding]:
+    """Yield a warning for everything that the owner has stopped and may want to start again."""
+    for problem in deliberate_stops(result, good):
+        if problem.fix:
+            yield Finding(
+                check=LEFT_STOPPED,
+                target=result.host,
+                verdict=Verdict.FAIL,
+                severity=Severity.WARNING,
+                breaks=Breaks.BOOT,
+                claim="What was stopped for the maintenance of a host runs again.",
+                problem=problem.text,
+                fix=problem.fix,
+                items=(problem.subject,),
+                touches=(good.beside.host,) if good.beside else (),
+            )

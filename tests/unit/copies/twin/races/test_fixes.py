@@ -1,0 +1,88 @@
+"""The commands that are printed as fixes."""
+
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from blackstart.copies.twin.races.fixes import UNITS, propose_fixes
+from blackstart.copies.twin.races.model import Failure, Kind, Provider
+from blackstart.model.races import NETWORK
+from blackstart.verify.verification.fixes import with_sudo
+from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN, home
+
+EXITED, STILL_RUNS = Failure("failed", gave_up_s=1), Failure("not connected")
+WEB, DB = "container shop/web", "container shop/db"
+
+
+@pytest.fixture(params=[str, with_sudo], ids=["root", "sudo"])
+def paste(request, tmp_path):
+    """Run a fix twice in a shell, and return the lines of each file that it wrote."""
+
+    def run(fix):
+        command = request.param(fix.command).replace(UNITS, str(tmp_path))
+        script = f'systemctl() {{ :; }}; sudo() {{ "$@"; }}; {command} && {command}'
+        subprocess.run(["sh", "-c", script], check=True, capture_output=True)
+        files = {
+            str(file.relative_to(tmp_path)): file for file in tmp_path.rglob("*") if file.is_file()
+        }
+        assert {f"{UNITS}/{name}" for name in files} <= {*fix.files}
+        return {name: file.read_text().splitlines() for name, file in files.items()}
+
+    return run
+
+
+def with_provider(topology, name, provider):
+    return replace(topology, providers={**topology.providers, name: provider})
+
+
+def shop():
+    topology = home(
+        dict.fromkeys((WEB, DB), ("docker.service",)),
+        managers=dict.fromkeys((WEB, DB), "docker.service"),
+        containers={WEB: "shop-web-1", DB: "shop-db-1"},
+    )
+    return with_provider(topology, DB, Provider(Kind.DATABASE, "test $(ready) | grep -q ."))
+
+
+def test_fix_adds_wants_and_after_for_a_dependency_that_reports_readiness(paste):
+    assert paste(propose_fixes(home(), APP, REDIS, EXITED)[0]) == {
+        "app.service.d/after-redis.conf": ["[Unit]", f"Wants={REDIS}", f"After={REDIS}"]
+    }
+
+
+def test_fix_command_preserves_an_escaped_mount_unit_name_in_the_shell(paste):
+    topology = with_provider(home(), r"mnt-my\x20disk.mount", Provider(Kind.MOUNT))
+    (lines,) = paste(propose_fixes(topology, APP, r"mnt-my\x20disk.mount", EXITED)[0]).values()
+    assert r"Requires=mnt-my\x20disk.mount" in lines
+
+
+def test_fix_makes_a_server_wait_until_the_ip_it_binds_is_assigned(paste):
+    files = paste(propose_fixes(home(addresses={APP: "192.0.2.10"}), APP, NETWORK, EXITED)[0])
+    assert "until ip -o address show to 192.0.2.10" in files["wait-for-192.0.2.10.service"][-1]
+    assert "After=wait-for-192.0.2.10.service" in files["app.service.d/after-192.0.2.10.conf"]
+
+
+def test_fix_orders_docker_after_a_container_mount_with_wants_rather_than_requires(paste):
+    files = paste(propose_fixes(shop(), WEB, DISK, STILL_RUNS)[0])
+    assert files["docker.service.d/after-mnt-data.conf"][1:] == [f"Wants={DISK}", f"After={DISK}"]
+
+
+def test_fix_restarts_a_container_once_the_container_it_depends_on_is_ready(paste):
+    (fix,) = propose_fixes(shop(), WEB, DB, STILL_RUNS)
+    (lines,) = paste(fix).values()
+    assert [line for line in lines if line.startswith("ExecStart")] == [
+        'ExecStart=/bin/sh -c "until test $$(ready) | grep -q .; do sleep 2; done"',
+        "ExecStart=docker restart shop-web-1",
+    ]
+
+
+def test_fix_is_a_restart_policy_if_ordering_would_create_a_cycle():
+    (fix,) = propose_fixes(home(), DNS, VPN, EXITED)
+    assert "After=" not in fix.command
+    assert "StartLimitIntervalSec=0" in fix.command
+
+
+def test_no_fix_is_proposed_if_ordering_would_create_a_cycle_through_the_boot_target():
+    topology = home({REDIS: ("multi-user.target",), "multi-user.target": (APP,)})
+    assert propose_fixes(topology, APP, REDIS, STILL_RUNS) == ()

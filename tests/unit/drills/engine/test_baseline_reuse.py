@@ -1,0 +1,152 @@
+"""A drill's last reads count towards the next drill, but never excuse a difference."""
+
+from contextlib import suppress
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.engine.host_states import HostStates
+from blackstart.drills.engine.judging import InvariantEvaluator
+from blackstart.drills.engine.last_reads import FRESH_S, RECENT_S, LastReads, RecentFacts
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.invariants import guests_boot
+from blackstart.loader.inventory import parse
+from blackstart.model.observed import Observed
+from blackstart.observe.collect.offers import OfferListener
+from blackstart.observe.hoststate.compare import without_variation
+from blackstart.practice.simulation.world import Lies, World
+from tests.support.drills.harness import Harness
+from tests.support.drills.state_reader import Host
+from tests.support.invariants.drill_evidence import good
+from tests.support.sites.inventories import small_site
+from tests.support.states.comparison_context import SITE
+from tests.support.states.host_states import page, state
+
+LOG = SimpleNamespace(save=lambda *_: None, note=print)
+
+
+class WebServer(Host):
+    status, reads = 200, 0
+
+    def read(self, baseline=None, **_):
+        self.reads += 1
+        return state(**page(self.status))
+
+    def read_baseline(self, first):
+        return without_variation(first, self.read())
+
+
+def site_of(host, **drivers):
+    return SimpleNamespace(
+        inventory=parse(SITE, "site"),
+        clock=host,
+        state_readers={"box": host},
+        guest_readers={},
+        cluster_views=None,
+        **drivers,
+    )
+
+
+@pytest.mark.parametrize(
+    ("is_exclusive", "has_passed", "after_fault", "pause_s", "before_next", "reads"),
+    [
+        pytest.param(True, True, 200, 5, 200, 0, id="only drills have run"),
+        pytest.param(True, False, 200, 5, 200, 1, id="the drill did not pass"),
+        pytest.param(False, True, 200, 5, 200, 1, id="the user's code may have run"),
+        pytest.param(True, True, 200, RECENT_S + 1, 200, 2, id="too old"),
+        pytest.param(False, True, 200, 5, 502, 2, id="changed between the drills"),
+        pytest.param(True, False, 502, 5, 502, 2, id="did not come back"),
+    ],
+)
+def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
+    is_exclusive, has_passed, after_fault, pause_s, before_next, reads
+):
+    host = WebServer([200])
+    first, second = HostStates(site_of(host), LOG), HostStates(site_of(host), LOG)
+    first.read_baselines()
+    host.status = after_fault
+    first.wait_until_back({"box": 10}, print)
+    host.sleep(pause_s)
+    host.status, host.reads = before_next, 0
+
+    facts = good().after if has_passed else None
+    second.read_baselines(LastReads(is_exclusive, first.recovered, facts))
+
+    assert host.reads == reads
+    assert second.records["box"].before.answers == host.read().answers
+    assert second.records["box"].before.varying == ()
+
+
+@pytest.mark.parametrize(
+    ("lies", "verdict"),
+    [
+        (Lies(), "pass"),
+        (Lies(never_returns=frozenset({"box"})), "fail"),
+        (Lies(reboot_swallowed=True), "unproven"),
+    ],
+)
+def test_only_a_passed_drill_leaves_its_facts_to_the_next_one(tmp_path, lies, verdict):
+    harness, last_reads = Harness(tmp_path, World(small_site(), lies)), LastReads(is_exclusive=True)
+    drill = replace(harness.drill(), _last_reads=last_reads)
+
+    with suppress(DrillFailed, DrillUnproven), drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+
+    assert harness.verdict() == verdict
+    assert last_reads.is_current is (verdict == "pass")
+
+
+def test_last_reads_serve_only_the_next_drill():
+    last_reads = LastReads(is_exclusive=True, facts=good().after)
+    assert last_reads.take().is_current
+    assert not last_reads.take().is_current
+
+
+@pytest.mark.parametrize(("age_s", "reads"), [(1, 0), (FRESH_S + 1, 1), (-3600, 1)])
+def test_guards_get_new_facts_unless_the_last_ones_are_fresh(age_s, reads):
+    clock, earlier, calls = Host([200]), good().before, []
+    clock.now = earlier.taken_at + age_s
+
+    def read_facts():
+        calls.append(clock.now)
+        return earlier.model_copy(update={"taken_at": clock.now})
+
+    facts = RecentFacts(SimpleNamespace(clock=clock, facts=read_facts), earlier)
+
+    assert facts() is facts()
+    assert len(calls) == reads
+
+
+@pytest.mark.parametrize(
+    ("statuses", "early_offers", "expected"),
+    [
+        pytest.param([200], ("router",), ("router",), id="back at once"),
+        pytest.param([503, 200], ("router",), ("router", "late guest"), id="a host was late"),
+        pytest.param([200], (), ("router", "late guest"), id="no offer yet"),
+    ],
+)
+def test_early_dhcp_offers_count_only_if_the_site_was_already_back(
+    statuses, early_offers, expected
+):
+    class Network:
+        offers = early_offers
+
+        def look(self, _interface):
+            return Observed(source="dhcp", value=self.offers)
+
+    class Listener(OfferListener):
+        def start(self):
+            super().start()
+            self._started["lan"].result()
+            self.source.offers = ("router", "late guest")
+
+    site = site_of(Host(statuses), offer_listener=Listener(Network(), ["lan"]))
+    states = HostStates(site, LOG)
+    states.read_baselines()
+
+    InvariantEvaluator(site, LOG).wait_for_hosts(states, {"box": 100})
+
+    assert site.offer_listener.look("lan").value == expected
+    assert site.offer_listener.look("lan").value == ("router", "late guest")

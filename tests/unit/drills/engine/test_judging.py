@@ -1,0 +1,139 @@
+"""The last phase of a drill: waiting for the site to settle, and reporting every judgement."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drills.engine import judging
+from blackstart.drills.engine.judging import MOST_TOLD, InvariantEvaluator
+from blackstart.drills.invariants.came_back import HostRecord
+from blackstart.drills.invariants.no_oom_kills import no_oom_kills
+from blackstart.model.host_comparison import STEP
+from blackstart.model.reasons import Reason
+from blackstart.model.verdict import Judgement, Verdict
+from tests.support.common.matchers import Ending
+from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
+from tests.support.states.assessment_cases import BROKEN, WELL, entry
+
+
+class Drill:
+    """The site, its clock and the drill's log."""
+
+    def __init__(self):
+        self.clock, self.inventory, self.now = self, site(settle="70s"), 1000.0
+        self.notes, self.steps, self.judged = [], {}, []
+        self.note, self.evaluator = self.notes.append, InvariantEvaluator(self, self)
+
+    def wall(self):
+        return self.now
+
+    monotonic = wall
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+    def facts(self):
+        return good().after
+
+    def write(self, step, **data):
+        self.steps[step] = data
+
+    def note_traceback(self, error):
+        self.notes.append(repr(error))
+
+    def record_judgement(self, it):
+        self.judged.append((it.name, it.target, it.verdict))
+
+    def record_unproven(self, name, target, _reason):
+        self.judged.append((name, target, "unproven"))
+
+
+@pytest.mark.parametrize(("count", "names"), [(MOST_TOLD, "5 to"), (MOST_TOLD + 2, "5 and 2 more")])
+def test_wait_for_the_site_to_settle_is_reported_every_30_seconds_until_it_ends(
+    monkeypatch, count, names
+):
+    moving = [SimpleNamespace(path=str(it), klass="converging") for it in range(count)]
+    monkeypatch.setattr(judging, "compare", lambda *_: moving)
+    drill = Drill()
+    drill.evaluator.wait_for_settled_facts(good().before)
+    assert [*map(str, drill.notes)] == [Ending(f"{names}...(at most {it}s)") for it in (70, 40, 10)]
+    assert drill.now == 1070
+
+
+@pytest.mark.parametrize(
+    ("path", "after", "waited_s"),
+    [
+        ("hosts/a/system_state", "degraded", 0),
+        ("undeclared/a/containers/web", "absent", 0),
+        ("hosts/a/system_state", "starting", 70),
+        ("hosts/b/system_state", "degraded", 70),
+    ],
+)
+def test_drill_does_not_wait_again_for_a_host_whose_state_was_already_compared(
+    monkeypatch, path, after, waited_s
+):
+    difference = SimpleNamespace(path=path, after=after, klass="converging")
+    monkeypatch.setattr(judging, "compare", lambda *_: [difference])
+    drill = Drill()
+    drill.evaluator.wait_for_settled_facts(good().before, hosts={"a"})
+    assert drill.now == 1000 + waited_s
+
+
+PASSED = Judgement(name="own", target="a1", verdict=Verdict.PASS, reason="")
+UNCHANGED = ("nothing-else-changed", "home", "pass")
+OWN = SimpleNamespace(name="own", judge=lambda _: [PASSED])
+
+
+@pytest.mark.parametrize(
+    ("invariants", "first"),
+    [
+        ([OWN], ("own", "a1", "pass")),
+        ([], (Reason.NO_INVARIANTS, "a1", "unproven")),
+        ([SimpleNamespace(name="empty", judge=lambda _: [])], ("empty", "a1", "unproven")),
+        ([SimpleNamespace(name="broken")], ("broken", "a1", "unproven")),
+    ],
+)
+def test_drill_is_unproven_if_no_invariant_returns_a_result(invariants, first):
+    drill = Drill()
+    drill.evaluator.judge(invariants, good(), {})
+    assert (drill.judged, STEP in drill.steps) == ([first, UNCHANGED], False)
+
+
+def test_drill_journal_lists_each_host_state_regression_and_whether_it_is_allowlisted():
+    drill, tolerate = Drill(), (entry("hosts/nas/ports/81"),)
+    inventory = site().model_copy(update={"tolerate": tolerate})
+    drill.evaluator.judge([OWN], good(inventory=inventory), {"nas": HostRecord(WELL, BROKEN)})
+    assert ("came-back", "nas", "fail") in drill.judged
+    assert [it["host"] for it in drill.steps[STEP]["hosts"]] == ["nas"]
+    assert [
+        (it["path"], it["tolerated"]) for it in drill.steps["differences"]["differences"][-3:]
+    ] == [
+        ("hosts/nas/units/a.service", None),
+        ("hosts/nas/ports/80/tcp", None),
+        ("hosts/nas/ports/81/tcp", "known"),
+    ]
+
+
+def test_outage_outside_the_blast_radius_makes_the_drill_unproven():
+    drill = Drill()
+    evidence = with_series(good(fault_duration_s=50), series("guest/far", (110.0, 140.0)))
+    drill.evaluator.judge([OWN], evidence, {})
+    assert drill.judged[-1] == (Reason.OUTSIDE_RADIUS, "guest/far", "unproven")
+
+
+def test_aborted_drill_reports_oom_kills_but_skips_the_recovery_checks():
+    drill = Drill()
+    fails = SimpleNamespace(judge=lambda _: [PASSED.model_copy(update={"verdict": Verdict.FAIL})])
+    evidence = put(replace(good(), after=good().before), "after", "hosts.a2.oom_kills", seen(1))
+    drill.evaluator.judge_harm([fails, no_oom_kills()], evidence)
+    assert drill.judged == [("nobody-killed", "a2", "fail")]
+
+
+@pytest.mark.parametrize(("verdict", "added"), [(Verdict.FAIL, 1), (Verdict.UNPROVEN, 0)])
+def test_lost_logins_are_judged_only_if_the_drill_has_failed_anyway(verdict, added):
+    drill = Drill()
+    drill.verdicts = [PASSED.model_copy(update={"verdict": verdict})]
+    states = SimpleNamespace(read_once=list, judge_damage=list, judge_lost_logins=lambda: [PASSED])
+    drill.evaluator.judge_hosts_after_early_end(states)
+    assert drill.judged == [("own", "a1", "pass")] * added

@@ -1,0 +1,72 @@
+"""A lost login is explained by the settings that were saved before the fault."""
+
+import pytest
+
+from blackstart.drills.engine.lockouts import lockout_risks
+from blackstart.drills.invariants.came_back import HostRecord, judge_unreadable
+from blackstart.model.host_access import LoginObstacle, SavedFirewall, SshLogin
+from blackstart.model.host_boot import FstabLine, HostBootFacts
+from blackstart.model.host_network import InterfaceConfig, Nic
+from blackstart.model.host_storage import FreeSpace
+from blackstart.model.observed import Observed, unknown_record
+from tests.support.states.host_states import state
+
+
+def facts(**known):
+    unknown = unknown_record(HostBootFacts, "test", "not read")
+    return unknown.model_copy(
+        update={name: Observed(source="test", value=it) for name, it in known.items()}
+    )
+
+
+def interface(name):
+    stanza = InterfaceConfig.model_construct(
+        file="/etc/network/interfaces", line=3, name=name, auto=True
+    )
+    return {"ifupdown_interfaces": (stanza,), "nics": (Nic.model_construct(name="eth0"),)}
+
+
+def mount(*options):
+    place = {"file": "/etc/fstab", "line": 2, "fstype": "tmpfs"}
+    return {"fstab": (FstabLine.model_construct(path="/srv", options=options, **place),)}
+
+
+OBSTACLE = LoginObstacle(problem="root may not log in", setting="PermitRootLogin")
+RISKS = {
+    "ssh.service rejects its configuration: bad option": {
+        "config_errors": {"ssh.service": "bad option"}
+    },
+    "the file system of / was full": {
+        "free_space": (FreeSpace(path="/", size=1 << 30, free=0, inodes=0, inodes_free=0),)
+    },
+    "root may not log in": {
+        "ssh_login_after_reboot": SshLogin(state="checked", obstacles=(OBSTACLE,))
+    },
+    "in /etc/nftables.conf block tcp/22": {
+        "saved_firewalls": (SavedFirewall(file="/etc/nftables.conf", blocked=("tcp/22",)),)
+    },
+    "configures enp3s0, which does not exist": interface("enp3s0"),
+    "the required mount /srv has the invalid option defualts": mount("defualts"),
+}
+
+
+@pytest.mark.parametrize("text", RISKS)
+def test_failed_ssh_login_after_a_fault_names_the_setting_that_caused_the_lockout(text):
+    record = HostRecord(
+        state(), error="refused", lockout_risks=[*lockout_risks(facts(**RISKS[text]))]
+    )
+    (judgement,), _ = judge_unreadable("box", record, twin=False)
+    assert text in judgement.reason
+
+
+@pytest.mark.parametrize(
+    "known",
+    [
+        {},
+        {"config_errors": {"nginx.service": "typo"}},
+        interface("eth0"),
+        mount("defualts", "nofail"),
+    ],
+)
+def test_setting_that_cannot_affect_ssh_is_not_listed_as_a_lockout_risk(known):
+    assert [*lockout_risks(facts(**known))] == []

@@ -1,0 +1,101 @@
+"""The present login, judged by what a real sshd makes of a configuration."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+
+from blackstart.drivers.sections import ShellFile, run, shell_section
+from blackstart.observe.collect.host import ssh_login
+from blackstart.observe.collect.host.unit_settings import for_each_service
+from tests.support.common.privileges import need_namespaces
+from tests.support.hosts.local_runner import LocalRunner, tool
+from tests.support.servers.sshd import SSHD
+
+CONNECTION = {"SSH_CONNECTION": "192.0.2.1 50000 192.0.2.10 22", "SUDO_USER": ""}
+
+
+class WithEmptyRun(LocalRunner):
+    """Runs scripts in a mount namespace whose /run has only what sshd needs."""
+
+    def run(self, host, command, *, timeout_s, stdin=None):
+        prepare = "mount -n -t tmpfs run /run && mkdir -m 755 /run/sshd"
+        inside = f"exec unshare --mount --propagation private sh -c '{prepare} && {command}'"
+        return super().run(host, inside, timeout_s=timeout_s, stdin=stdin)
+
+
+def obstacles(top, config, strict="no", **environment):
+    """Return the settings that would refuse the login under this sshd_config."""
+    need_namespaces("mount")
+    if SSHD is None:
+        pytest.skip("needs sshd: apt install openssh-server")
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", top / "key"], check=True)
+    (top / "sshd_config").write_text(
+        f"StrictModes {strict}\nHostKey {top}/key\n{config.format(top=top)}\nMatch all\n"
+        f"AuthorizedKeysFile {top}/key.pub\n"
+    )
+    (top / "systemd/system").mkdir(parents=True)
+    (top / "systemd/system/own.service").write_text(
+        f"[Service]\nExecStart={SSHD} -D -f {top}/sshd_config\n"
+    )
+    shown = "Id=own.service\\nSubState=running\\nMainPID=7\\n"
+    tool(top, "systemctl", f"[ $1 = show ] && printf '{shown}'")
+    text = "server=7\n" + for_each_service(ShellFile(ssh_login.__file__)("login"))
+    section = shell_section("login", 30, text.replace("/etc/systemd/", f"{top}/systemd/"))
+    answers = run(WithEmptyRun(top, CONNECTION | environment), "here", [section], timeout_s=60)
+    login = ssh_login.read_login(answers["login"].output())
+    assert login.state == "checked"
+    return [it.setting.split()[0] for it in login.obstacles]
+
+
+@pytest.mark.parametrize(
+    ("config", "expected"),
+    [
+        ("", []),
+        ("Port 22\nPort 2222\nListenAddress 192.0.2.10", []),
+        ("Port 2222", ["ListenAddress"]),
+        ("ListenAddress 192.0.2.99", ["ListenAddress"]),
+        ("AddressFamily inet6", ["ListenAddress"]),
+        ("PermitRootLogin no", ["PermitRootLogin"]),
+        ("PermitRootLogin no\nMatch Address 192.0.2.0/24\nPermitRootLogin yes", []),
+        ("AllowUsers ann ro?t@192.0.2.0/24", []),
+        ("AllowUsers ann", ["AllowUsers"]),
+        ("AllowUsers root@192.0.2.*,!192.0.2.1", ["AllowUsers"]),
+        ("DenyUsers root@198.51.100.*", []),
+        ("DenyGroups root", ["DenyGroups"]),
+        ("AllowGroups ssh-users", ["AllowGroups"]),
+        ("PubkeyAuthentication no", ["PubkeyAuthentication"]),
+        ("AuthenticationMethods publickey,password", ["AuthenticationMethods"]),
+        ("AuthenticationMethods password publickey", []),
+        ("Match User root\nForceCommand internal-sftp", ["ForceCommand"]),
+        ("Match User ann\nForceCommand internal-sftp\nChrootDirectory /srv", []),
+        ("Match all\nAuthorizedKeysFile {top}/keys/%u", ["AuthorizedKeysFile"]),
+        ("Match all\nAuthorizedKeysFile {top}/keys/%u {top}/key.pub", []),
+    ],
+)
+def test_configurations(tmp_path, config, expected):
+    assert obstacles(tmp_path, config) == expected
+
+
+def test_under_sudo_the_login_is_that_of_the_invoking_user(tmp_path):
+    config = "PermitRootLogin no\nDenyUsers nobody\nAuthorizedKeysCommand /bin/true"
+    config += "\nAuthorizedKeysCommandUser nobody"
+    assert obstacles(tmp_path, config, SUDO_USER="nobody") == ["DenyUsers"]
+
+
+def test_strict_modes_reject_a_key_file_that_others_can_replace(tmp_path):
+    tmp_path.chmod(0o777)
+    assert obstacles(tmp_path, "", strict="yes") == ["AuthorizedKeysFile"]
+
+
+def test_a_locked_account_is_refused_only_without_pam():
+    lines = ("login ann 192.0.2.1 192.0.2.1 192.0.2.10 22", "socket", "locked", "keys usable /k")
+    assert not ssh_login.read_login((*lines, "config usepam yes")).obstacles
+    assert ssh_login.read_login((*lines, "config usepam no")).obstacles
+
+
+def test_a_run_on_the_host_itself_is_not_judged():
+    (section,) = ssh_login.SSH_LOGIN.sections
+    answers = run(LocalRunner(None, CONNECTION), "here", [section], timeout_s=60)
+    assert answers[section.name].output() == ()

@@ -1,0 +1,286 @@
+"""Compare constructed clients. ``test_lab.py`` has the cases that a kernel can show."""
+
+import json
+import subprocess
+from datetime import date
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.model.fixes import is_repair
+from blackstart.model.inventory import Tolerance
+from blackstart.observe.hoststate.agent import client_network
+from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
+from blackstart.observe.hoststate.agent.disks import Disks
+from blackstart.observe.hoststate.agent.listeners import questions_for
+from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.clients.model import Clients, Link
+from blackstart.observe.hoststate.clients.repairs import restore_mtu
+from blackstart.observe.hoststate.clients.site import is_set_once
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.logs import explain
+from blackstart.observe.hoststate.model import (
+    Exchange,
+    Firewall,
+    Interface,
+    Listener,
+    Ports,
+    Question,
+    ServiceReply,
+)
+from blackstart.observe.hoststate.subjects.firewall_fixes import docker_rules_cause_and_fix
+from tests.support.states.host_states import state
+from tests.support.states.subject_cases import (
+    boot,
+    case,
+    engines,
+    lost,
+    table,
+    uncompared,
+    unread,
+    warning,
+)
+
+ROUTER, PUBLIC, MIRROR = "192.0.2.1", "203.0.113.53", "mirror.example.org"
+ADDRESSES = {"192.0.2.10/24": Interface(name="eth0"), "10.0.20.10/24": Interface(name="eth1")}
+
+
+def client(*servers, error="", replies=None):
+    return {
+        "settings": {"servers": servers},
+        "lookups": {MIRROR: {"error": error} if error else {"addresses": ["203.0.113.80"]}},
+        "replies": {
+            server: {MIRROR: result} for server, result in (replies or {ROUTER: "NOERROR"}).items()
+        },
+        "paths": {peer: {"address": ROUTER, "interface": "eth0"} for peer in ("internet", ROUTER)},
+    }
+
+
+def site(host=None, containers=None, **fields):
+    clients = {"host": host or {}}
+    if containers:
+        clients |= {"container a": containers, "container b": containers}
+    survey = Clients(clients=clients, outside_name=MIRROR, **fields)
+    return {"clients": survey, "addresses": ADDRESSES, **engines(a={}, b={})}
+
+
+WORKS, EMPTY = client(ROUTER), client(error="connection refused")
+NO_UPSTREAM = client(ROUTER, error="SERVFAIL", replies={ROUTER: "SERVFAIL"})
+
+
+def dhcp(address="0.0.0.0", interfaces=None, program="dhcpd"):
+    binding = {
+        "owner": f"{program}.service",
+        "program": program,
+        "address": address,
+        "interfaces": interfaces,
+    }
+    return site(bindings={"67/udp": [binding]}) | {"ports": Ports(listeners={"67/udp": Listener()})}
+
+
+def dns(result, key="q", **fields):
+    question = Question(
+        id=key, protocol="dns", endpoint="53/udp", owner="dns.service", port=53, **fields
+    )
+    return {key: Exchange(question=question, answer=ServiceReply(result=result))}
+
+
+def forwarder(own, upstream):
+    host = client(replies={PUBLIC: upstream})
+    return site(host, forwarders={"dns.service": [PUBLIC]}) | {"answers": dns(own, name=".")}
+
+
+def side(result):
+    return site() | {
+        "answers": dns("NOERROR") | dns(result, "q at 10.0.20.10", side_address="10.0.20.10")
+    }
+
+
+def lease(result, end=9000):
+    return {"answers": dns(result, name="printer", lease_file="/tmp/leases", lease_end=end)}
+
+
+@table(
+    case("lost leases", lease("NOERROR"), lease("NXDOMAIN"), lost("the leases in /tmp/leases")),
+    case("ended lease", lease("NOERROR", end=1), lease("NXDOMAIN", end=1)),
+    case("baseline of an earlier version", {}, site(EMPTY)),
+    case("no name is known", site(WORKS | {"lookups": {}}), site(EMPTY | {"lookups": {}}), lost()),
+    case("public resolver", site(WORKS, WORKS), site(WORKS, client(PUBLIC)), warning(ROUTER)),
+    case("twin", site(WORKS), site(EMPTY), isolated=True),
+    case("not sent", site(WORKS), site(client(ROUTER, error="not sent")), unread()),
+    case("resolver without upstream", site(WORKS), site(NO_UPSTREAM, reaches_mirror=True), lost()),
+    case("internet outage", site(WORKS), site(NO_UPSTREAM), warning(), uncompared("to be down")),
+    case(
+        "forwarder in an internet outage",
+        forwarder("NOERROR", "NOERROR"),
+        forwarder("SERVFAIL", "timed out"),
+        uncompared("to be down"),
+    ),
+    case(
+        "forwarder has loaded a dead upstream",
+        forwarder("NOERROR", "timed out"),
+        forwarder("SERVFAIL", "timed out"),
+        lost(part="answers"),
+    ),
+    case("more interfaces", dhcp(interfaces=["eth0"]), dhcp()),
+    case("fewer interfaces", dhcp(), dhcp(interfaces=["eth0"]), lost("on eth1 at port 67/udp")),
+    case("fewer addresses", dhcp(), dhcp("192.0.2.10"), lost("on eth1 at port 67/udp")),
+    case("another program", dhcp(), dhcp(program="dnsmasq"), lost("has taken the port")),
+    case("refuses a network", side("NOERROR"), side("REFUSED"), lost("10.0.20.0/24 on eth1")),
+)
+def test_differences(row):
+    row.check()
+
+
+@pytest.mark.parametrize(("path", "left"), [("name_servers", "a"), ("containers/a", "b")])
+def test_tolerance_covers_no_other_client(path, left):
+    before, after = (state(**site(WORKS, containers)) for containers in (WORKS, EMPTY))
+    entry = Tolerance(path=f"hosts/nas/{path}", reason="it is intended", until=date.max)
+    (loss,) = assess("nas", before, after, tolerate=[entry]).losses
+    assert loss.path == f"hosts/nas/clients/container {left}/names"
+
+
+@pytest.mark.parametrize(("method", "expected"), [("static", True), ("dhcp", False)])
+def test_name_server_is_awaited_if_a_lease_may_bring_it(method, expected):
+    before, after = (
+        state(**site(host, links={"eth0": {"method": method}})) for host in (WORKS, EMPTY)
+    )
+    assert is_set_once(compare(before, after).lost[0], before, after) is expected
+
+
+@pytest.mark.parametrize(
+    "manager",
+    ["resolvconf", "openresolv", "systemd-resolved", "NetworkManager", "dhclient", "dhcpcd", ""],
+)
+def test_name_server_has_a_fix_only_if_its_manager_is_known(manager):
+    after = site(EMPTY, resolv_conf_manager=manager, links={"eth0": {"manager": manager}})
+    (problem,) = compare(state(**site(WORKS)), state(**after)).lost
+    assert (is_repair(problem.fix) and ROUTER in problem.fix) is bool(manager)
+
+
+def test_fix_keeps_the_other_settings_in_daemon_json(tmp_path):
+    (tmp_path / "daemon.json").write_text('{"data-root": "/srv", "dns": []}')
+    before, after = (state(**site(WORKS, own, uses_daemon_json=True)) for own in (WORKS, EMPTY))
+    fix = compare(before, after).lost[0].fix
+    edit = fix.partition(" && systemctl")[0].replace("/etc/docker", str(tmp_path))
+    subprocess.run(["sh", "-c", edit], check=True)
+    assert is_repair(fix)
+    assert json.loads((tmp_path / "daemon.json").read_text()) == {
+        "data-root": "/srv",
+        "dns": [ROUTER],
+    }
+
+
+def test_docker_is_not_restarted_while_a_temporary_container_runs():
+    after = site(WORKS, EMPTY, uses_daemon_json=True) | engines(a={}, b={}, job={"one_off": True})
+    assert not is_repair(compare(state(**site(WORKS, WORKS)), state(**after)).lost[0].fix)
+
+
+def test_lost_secondary_address_does_not_hide_a_lost_route():
+    addresses = ADDRESSES | {"192.0.2.77/24": Interface(name="eth0")}
+    before = state(addresses=addresses, routes={"10.9.0.0/16 via 192.0.2.5": "eth0"})
+    losses = assess("nas", before, state(addresses=ADDRESSES, routes={})).losses
+    assert [loss.problem.part for loss in losses] == ["addresses", "routes"]
+
+
+def test_fix_replaces_the_mtu_of_one_stanza(tmp_path):
+    file, text = tmp_path / "interfaces", "iface eth1 inet manual\n    mtu 1500\n"
+    file.write_text(text + text.replace("eth1", "eth10"))
+    fix = restore_mtu("eth1", Link(manager="ifupdown", profile=str(file), method="manual"), 9000)
+    subprocess.run(["sh", "-c", fix.partition(" && ip")[0]], check=True)
+    assert file.read_text() == text.replace("1500", "9000") + text.replace("eth1", "eth10")
+
+
+def test_resolver_gets_five_queries_a_second_until_the_deadline(monkeypatch):
+    pauses = []
+    monkeypatch.setattr(
+        client_network, "time", SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
+    )
+    limits = client_network.Limits(1, 1.5, (), {})
+    sent = [int(sum(pauses)) for stub in "abcdefghijkl" if limits.acquire([stub, ROUTER])]
+    assert sent == [0] * 5 + [1] * 5
+
+
+def test_names_are_found_in_a_services_files_unless_excluded(tmp_path):
+    for directory, text in {
+        "a": "url: http://nas.lan/x",
+        "b": "host = db.lan",
+        "c": "host=no.lan",
+    }.items():
+        (tmp_path / directory).mkdir()
+        (tmp_path / directory / "app.conf").write_text(f"# http://example.lan\n{text}\n")
+    (tmp_path / "a/app.conf").rename(tmp_path / "a/script").chmod(0o755)
+    services = SimpleNamespace(
+        container_of=lambda _: {"volumes": {"/data": str(tmp_path)}},
+        disks=Disks({}, [], {}, ""),
+        request={"exclude_paths": [str(tmp_path / "c")]},
+    )
+    assert hosts_in_files_of(services, "container a") == ["nas.lan", "db.lan"]
+
+
+def test_names_of_dhcp_clients_are_queried(tmp_path):
+    (tmp_path / "leases").write_text("900 02:01 10.0.20.77 Printer *\n950 02:02 10.0.20.78 * *\n")
+    process = Process(1, 0, "dnsmasq", "", "container")
+    process.arguments = ["dnsmasq", "-C", "/dev/null", f"--dhcp-leasefile={tmp_path}/leases"]
+    questions = questions_for(process, "53/udp", image="", tcp_ports=1, routes=(), server=None)
+    assert [own["name"] for own in questions if own.get("lease_end")] == ["printer"]
+
+
+def test_lost_zone_is_explained_by_the_error_that_names_it():
+    before, after = (
+        state(answers=dns(result, name="lab.lan")) for result in ("NOERROR", "SERVFAIL")
+    )
+    log = ["named: zone old.lan/IN: bad name", "named: zone lab.lan/IN: journal rollforward failed"]
+    assert explain(compare(before, after).lost[0], log, before).endswith(log[1])
+
+
+def test_edited_daemon_json_is_named_with_a_containers_lookups():
+    before = state(**site(WORKS, WORKS), **boot("first"), edited=("/etc/docker/daemon.json",))
+    (loss,) = assess("nas", before, state(**site(WORKS, EMPTY), **boot("second"))).losses
+    assert "/etc/docker/daemon.json" in loss.explanation
+
+
+def test_no_secret_is_taken_for_a_host_name():
+    environment = {
+        "DB": "postgres://app:secret@db:5432/x",
+        "ODD": "redis://secret/x@cache",
+        "PUSH": "tgram://secret/1",
+        "KEY": "secret",
+        "MQTT_HOST": "nas.lan",
+    }
+    assert hosts_named_by([SimpleNamespace(arguments=[], environment=environment)]) == [
+        "nas.lan",
+        "db",
+    ]
+
+
+@pytest.mark.parametrize(("setting", "is_cause"), [("iptables", True), ("userland-proxy", False)])
+def test_setting_that_disables_dockers_rules_is_named(setting, is_cause):
+    after = state(**site(WORKS, WORKS, docker_disabled=(setting,)))
+    cause, fix = docker_rules_cause_and_fix(after)
+    assert (setting in cause) == is_cause
+    assert ("systemctl restart" in fix) != is_cause
+
+
+@pytest.mark.parametrize(
+    ("disabled", "works", "is_lost"),
+    [(("iptables",), True, False), (("iptables",), False, True), ((), True, True)],
+)
+def test_owners_nat_may_replace_that_of_docker(disabled, works, is_lost):
+    def read(works, *programs):
+        path = {"address": ROUTER, "interface": "eth0", "gateway": "172.17.0.1", "works": works}
+        parts = site(WORKS, {"paths": {"gateway": path}}, docker_disabled=disabled)
+        return state(**parts, firewall=Firewall(nat_of=programs))
+
+    losses = compare(read(True, "Docker"), read(works)).lost
+    assert any(loss.key == "firewall/Docker" for loss in losses) == is_lost
+
+
+def test_dangling_resolv_conf_is_replaced_by_a_file():
+    after = site(EMPTY, dangling_resolv_conf="/run/systemd/resolve/resolv.conf")
+    (loss,) = compare(state(**site(WORKS)), state(**after)).lost
+    assert "is a link to /run/systemd/resolve/resolv.conf, which is missing" in loss.text
+    assert loss.fix.startswith("rm /etc/resolv.conf && ")
+    assert f"nameserver {ROUTER}" in loss.fix
+    assert is_repair(loss.fix)

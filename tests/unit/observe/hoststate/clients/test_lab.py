@@ -1,0 +1,106 @@
+"""Read a host in real network namespaces, change its network, and compare."""
+
+import pytest
+
+from blackstart.model.comparing import Comparing
+from blackstart.model.fixes import is_repair
+from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.read import StateReader
+from tests.support.common.privileges import need_namespaces
+from tests.unit.observe.hoststate.clients.lab import PARTS, agent_with_engine, start_lab
+
+OUTAGES = {
+    "no name server": (": >/etc/resolv.conf", "has no name server; it had 192.0.2.1"),
+    "dead fallback": ("echo silent >/etc/zone-192.0.2.2", "resolver 192.0.2.2 no longer answers"),
+    "public resolver": ("echo nameserver 203.0.113.53 >/etc/resolv.conf", "203.0.113.53 instead"),
+    "upstream": ("sed -i s/mirror// /etc/zone-192*", "no longer resolve mirror.example.org"),
+    "search domain": ("sed -i /search/d /etc/resolv.conf", "no longer has the search domain lan"),
+    "nsswitch": ("echo 'hosts: files [NOTFOUND=return] dns' >/etc/nsswitch.conf", "nsswitch.conf"),
+    "hosts file": (": >/etc/hosts", "/etc/hosts no longer has"),
+    "container's resolver": (
+        "echo nameserver 127.0.0.53 | tee /etc/netns/*/resolv.conf",
+        "127.0.0.53 instead of",
+    ),
+    "forwarding": ("echo 0 >/proc/sys/net/ipv4/ip_forward", "ip_forward was 1"),
+    "no way back": ("ip -n router route replace 172.17.0.0/16 via 192.0.2.99", "masquerades"),
+    "overlap": ("ip address add 10.9.0.254/16 dev docker0", "10.9.0.0/16 of the bridge docker0"),
+    "route MTU": ("ip route add 10.9.0.1 via 192.0.2.1 mtu 1280", "its route sets that MTU"),
+}
+REPAIRABLE = {
+    "MTU": ("ip link set eth1 mtu 1500", "eth1 inet static\n    mtu 9000\n"),
+    "route": ("ip route del default", "post-up ip route replace default via 192.0.2.1 dev eth0"),
+    "metric": ("ip route add default via 10.0.20.9", "eth1 inet static\nEND"),
+}
+HARMLESS = {
+    "other resolver, gateway and MTU": "sed -i /2.1$/d /etc/resolv.conf; ip link set eth0 mtu 4000;"
+    "ip route replace default via 192.0.2.2 metric 100",
+    "internet outage, and a peer that is off": "echo silent >/etc/zone-203.0.113.53;"
+    "sed -i s/mirror// /etc/zone-192*; ip -n router address del 10.9.0.1/32 dev lo",
+}
+
+
+@pytest.fixture
+def lab(monkeypatch):
+    need_namespaces("net", "mount", "pid")
+    monkeypatch.setattr(remote, "_sources", agent_with_engine)
+    with start_lab() as started:
+        yield started
+
+
+def watch(lab):
+    """Take a baseline, and return a function that runs a script and lists the losses."""
+    reader = StateReader(lab, "lab", parts=PARTS)
+    before = reader.read()
+    assert before.clients.value, before.clients.error
+    assert before.clients.value.host.lookups["nas"].addresses == ("192.0.2.1",)
+
+    def losses_after(script):
+        lab.sh(script)
+        result = assess("lab", before, reader.read(before))
+        assert not result.unread
+        return result.losses
+
+    return losses_after
+
+
+@pytest.mark.parametrize("name", OUTAGES)
+def test_outage_is_one_loss_that_names_its_cause(lab, name):
+    script, cause = OUTAGES[name]
+    reasons = [loss.explanation for loss in watch(lab)(script)]
+    assert len(reasons) == 1, "\n".join(reasons)
+    assert cause in reasons[0]
+
+
+@pytest.mark.parametrize("name", REPAIRABLE)
+def test_fix_restores_the_path_and_is_saved(lab, name):
+    script, saved = REPAIRABLE[name]
+    losses_after = watch(lab)
+    losses = losses_after(script)
+    assert len(losses) == 1, "\n".join(loss.explanation for loss in losses)
+    assert is_repair(losses[0].problem.fix)
+    assert not losses_after(losses[0].problem.fix)
+    assert saved in lab.sh("cat /etc/network/interfaces; echo END")
+
+
+@pytest.mark.parametrize("name", HARMLESS)
+def test_harmless_change_is_no_loss(lab, name):
+    assert [loss.explanation for loss in watch(lab)(HARMLESS[name])] == []
+
+
+def test_containers_with_the_same_network_and_settings_share_their_queries(lab):
+    watch(lab)
+    assert lab.sh("cat /run/queries").count("203.0.113.53") == len(["mirror", "nas"])
+
+
+def test_refused_query_is_not_repeated(lab):
+    losses_after = watch(lab)
+    assert losses_after("echo refuse >/etc/zone-192.0.2.2")
+    assert losses_after(": >/run/queries")
+    assert "192.0.2.2" not in lab.sh("cat /run/queries")
+
+
+def test_nothing_is_sent_if_requests_are_off(lab):
+    state = StateReader(lab, "lab", Comparing(requests=False), PARTS).read()
+    assert state.clients.value.host.paths["gateway"].address == "192.0.2.1"
+    assert lab.sh("cat /run/queries; ip -4 neighbour") == ""

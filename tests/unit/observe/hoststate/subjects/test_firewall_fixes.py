@@ -1,0 +1,134 @@
+"""A port that a missing firewall rule has closed is one loss, whose fix restores the rule."""
+
+import json
+from datetime import date
+
+import pytest
+
+from blackstart.model.fixes import is_repair
+from blackstart.model.inventory import Tolerance
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.model import Exchange, Firewall, Interface, Ports, ServiceReply
+from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
+from blackstart.observe.hoststate.subjects.firewall_fixes import SAVE, opens_port, restore_command
+from tests.support.states.host_states import LISTENER, page, rules, state
+
+ZONE = "inet firewalld filter_IN_public"
+HTTP = "-p tcp -m tcp --dport 80 -j ACCEPT"
+TRANSLATED = {"op": "in", "left": {"ct": {"key": "status"}}, "right": "dnat"}
+NOT_UNDERSTOOD = {"op": "==", "left": {"meta": {"key": "mark"}}, "right": 1}
+PORT = {"op": "==", "left": {"payload": {"protocol": "tcp", "field": "dport"}}, "right": 80}
+FIX = (
+    "firewall-cmd --permanent --add-port=80/tcp --zone=public && "
+    "firewall-cmd --add-port=80/tcp --zone=public"
+)
+
+
+def host(*accepted, error=""):
+    """Return a web server whose firewall accepts these matches, and a client's request to it."""
+    table = {"family": "inet", "table": "firewalld"}
+    chain = table | {"name": "in", "type": "filter", "hook": "input", "policy": "drop"}
+    rules = [
+        {"rule": table | {"chain": "in", "expr": [{"match": match}, {"accept": None}]}}
+        for match in accepted
+    ]
+    allowed = ("tcp dport 80 accept",) if PORT in accepted else ()
+    inside = page()["answers"]["q"]
+    outside = Exchange(
+        question=inside.question.model_copy(update={"outside": True}),
+        answer=ServiceReply(error=error) if error else inside.answer,
+    )
+    return state(
+        firewall=Firewall(
+            chains={ZONE: ("jump filter_IN_public_allow",), f"{ZONE}_allow": allowed},
+            nft=json.dumps({"nftables": [{"chain": chain}, *rules]}),
+        ),
+        ports=Ports(listeners={"80/tcp": LISTENER}),
+        addresses={"192.0.2.10/24": Interface(name="eth0")},
+        routes={"default via 192.0.2.1": "eth0"},
+        answers={"q": inside, f"q{FROM_OUTSIDE}": outside},
+    )
+
+
+@pytest.mark.parametrize("other", [TRANSLATED, NOT_UNDERSTOOD])
+def test_failed_request_and_missing_rule_are_one_loss(other):
+    result = assess("mon", host(other, PORT), host(other, error="no route to host"))
+
+    (loss,) = result.losses
+    assert "`tcp dport 80 accept`" in loss.reason
+    assert "no route to host" in loss.reason
+    assert (loss.problem.fix, result.warnings) == (FIX, ())
+
+
+@pytest.mark.parametrize(("other", "fixes"), [(TRANSLATED, [FIX]), (NOT_UNDERSTOOD, [])])
+def test_without_a_failed_request_only_a_port_that_is_surely_closed_is_lost(other, fixes):
+    result = assess("mon", host(other, PORT), host(other))
+    assert [loss.problem.fix for loss in result.losses] == fixes
+
+
+@pytest.mark.parametrize(("error", "fixes"), [("timed out", [True]), ("", [])])
+def test_emptied_ip_set_is_a_loss_only_if_a_request_fails(error, fixes):
+    def with_set(own, *members):
+        rule = "-A INPUT -p tcp -m tcp --dport 80 -m set ! --match-set lan src -j DROP"
+        firewall = rules(rule, "#ipset create lan hash:ip family inet", *members)["firewall"]
+        return own.model_copy(update={"firewall": state(firewall=firewall).firewall})
+
+    result = assess(
+        "mon", with_set(host(), "#ipset add lan 192.0.2.1"), with_set(host(error=error))
+    )
+    found = [loss.problem.fix for loss in result.losses]
+    assert [is_repair(fix) and "add lan 192.0.2.1" in fix for fix in found] == fixes
+
+
+def test_tolerated_request_covers_the_rule_that_blocks_it():
+    entry = Tolerance(path=f"hosts/mon/answers/q{FROM_OUTSIDE}", reason="known", until=date.max)
+    result = assess("mon", host(PORT), host(error="timed out"), tolerate=[entry])
+    assert (result.losses, len(result.tolerated)) == ((), 2)
+
+
+@pytest.mark.parametrize(
+    ("rule", "expected"),
+    [
+        ("tcp dport { 22, 70-90 } accept", True),
+        ("-p tcp -m multiport --dports 22,70:90 -j ACCEPT", True),
+        ("udp dport 80 accept", False),
+        ("tcp dport 80 drop", False),
+        ("ip saddr 192.0.2.80 tcp dport 8080 accept", False),
+    ],
+)
+def test_rule_opens_a_port_by_its_number_and_protocol(rule, expected):
+    assert opens_port(rule, 80, "tcp") is expected
+
+
+@pytest.mark.parametrize(
+    ("chain", "rule", "start"),
+    [
+        (f"{ZONE}_allow", "tcp dport 80 ct state { new, untracked } accept", FIX),
+        (
+            f"{ZONE}_allow",
+            "ip saddr 192.0.2.0/24 udp dport 80-90 accept",
+            "firewall-cmd --permanent --add-rich-rule='rule family=ipv4 "
+            "source address=192.0.2.0/24 port port=80-90 protocol=udp accept' --zone=public",
+        ),
+        (f"{ZONE}_allow", "ip daddr 192.0.2.9 tcp dport 80 accept", "firewall-cmd --list-all"),
+        ("inet firewalld filter_IN_gone_allow", "tcp dport 80 accept", "firewall-cmd --list-all"),
+        ("inet own in", "tcp dport 80 accept", "nft 'insert rule inet own in tcp dport 80 accept'"),
+        ("inet own gone", "tcp dport 80 accept", SAVE),
+        ("inet own guarded", "tcp dport 80 accept", SAVE),
+        ("iptables filter INPUT", HTTP, f"iptables -t filter -I INPUT {HTTP} && printf"),
+    ],
+)
+def test_fix_uses_the_firewalls_manager_and_admits_no_other_client(chain, rule, start):
+    chains = dict.fromkeys((ZONE, "inet own in", "iptables filter INPUT"), ())
+    firewall = Firewall(chains=chains | {"inet own guarded": ("ip saddr 192.0.2.0/28 drop",)})
+    assert restore_command(
+        Firewall(chains={chain: (rule,)}), state(firewall=firewall), chain, rule
+    ).startswith(start)
+
+
+def test_rule_that_bypassed_ufw_is_restored_with_ufw():
+    firewall = Firewall(chains={"iptables filter ufw-user-input": ()})
+    fix = restore_command(
+        firewall, state(firewall=firewall), "iptables filter INPUT", f"-s 192.0.2.0/24 {HTTP}"
+    )
+    assert fix == "ufw allow from 192.0.2.0/24 to any port 80 proto tcp"

@@ -1,0 +1,232 @@
+"""Each loss of a boot is joined with its cause, and gets a fix only if that lasts."""
+
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+import yaml
+
+from blackstart.model.fixes import is_repair
+from blackstart.observe.hoststate.agent.behaviour_upcoming import _does_nothing
+from blackstart.observe.hoststate.agent.compose import restart_policy_edit
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.logs import messages
+from blackstart.observe.hoststate.model import (
+    Container,
+    Exchange,
+    FailedCheck,
+    Firewall,
+    Listener,
+    Module,
+    Modules,
+    Ports,
+    Question,
+    ServiceReply,
+)
+from blackstart.observe.hoststate.recovery import Policy
+from blackstart.observe.hoststate.waiting import HostWait
+from tests.support.states.behaviour_states import APP, host, service
+from tests.support.states.host_states import address, database, page, rules
+from tests.support.states.subject_cases import engines, unit, units
+from tests.support.verify.scripted_host import VirtualTime
+
+FAILED = unit("failed", "failed")
+COMPOSE = """services:
+    db:
+        restart: "no"
+
+    web:  # the site
+        environment:
+            restart: kept
+# a comment
+        restart: on-failure
+    cache: {image: redis}
+volumes:
+    web:
+        external: true"""
+
+
+def diagnose(had, has, *log, checks=(), owner=APP):
+    """Return the only loss of a boot."""
+    running = service(processes={"app": {"accounts": {"www": {}}}})
+    before = host({APP: running}, **had).model_copy(update={"failed_checks": checks})
+    after = host({}, "second", **units({APP: unit()}) | has)
+    (loss,) = with_diagnoses(assess("nas", before, after).with_logs({owner: log})).losses
+    return loss
+
+
+def port_of(name):
+    return {"ports": Ports(listeners={"80/tcp": Listener(program="web", unit=name)})}
+
+
+def podman(**fields):
+    web = {"engine": "podman", "id": "79cab22769cf", "restart": "always"} | fields
+    had = {"podman": {"web": ""}, **engines(web=web), **port_of("libpod-79cab22769cf4c6e.scope")}
+    return had, {"podman": {}, "engines": {}, "ports": Ports(listeners={})}
+
+
+@pytest.mark.parametrize("ran_before", [False, True])
+def test_rival_on_a_port_is_disabled_only_if_it_did_not_run_before(ran_before):
+    rival = {"rival.service": unit()}
+    had = port_of(APP) | units({APP: unit()} | (rival if ran_before else {}))
+    has = port_of("rival.service") | units({APP: FAILED} | rival)
+    loss = diagnose(had, has, "app: bind: Address already in use")
+    assert "rival.service has taken port 80/tcp" in loss.reason
+    assert ("disable --now rival.service && " in loss.problem.fix) is not ran_before
+
+
+@pytest.mark.parametrize(
+    ("line", "repair"),
+    [
+        ("/var/run/app/app.pid: No such file or directory", "'d /run/app 0755 www -'"),
+        ("cannot connect to /run/db/db.sock: No such file or directory", None),
+        ("bind to 192.0.2.7:80: Cannot assign requested address", "Restart=on-failure"),
+        ("bind to 192.0.2.8:80: Cannot assign requested address", None),
+    ],
+)
+def test_log_line_leads_to_a_repair_only_if_the_state_agrees(line, repair):
+    own = address("192.0.2.7/24")
+    fix = diagnose(own, own | units({APP: FAILED}), f"app: {line}").problem.fix
+    assert is_repair(fix) is bool(repair)
+    assert (repair or "systemctl status") in fix
+
+
+@pytest.mark.parametrize(
+    ("item", "earlier", "fix"),
+    [
+        (APP, "useradd www", f"useradd www && systemctl restart {APP}"),
+        (APP, "correct the file", "correct the file"),
+        (APP, "cp /proc/7/exe /opt/app", f"systemctl status -- {APP}"),
+        ("other.service", "useradd www", f"systemctl status -- {APP}"),
+    ],
+)
+def test_loss_repeats_the_check_that_predicted_it(item, earlier, fix):
+    check = FailedCheck(name="can_start", problem="www is gone", fix=earlier, items=(item,))
+    loss = diagnose({}, units({APP: FAILED}), checks=(check,))
+    assert (loss.problem.fix, "www is gone" in loss.reason) == (fix, item == APP)
+
+
+@pytest.mark.parametrize(
+    ("fields", "part"),
+    [
+        ({}, "systemctl enable podman-restart.service && podman start web"),
+        ({"restart": "no"}, "systemctl enable --now container-web.service"),
+        ({"user": "bob"}, "loginctl enable-linger bob"),
+    ],
+)
+def test_podman_container_and_its_port_on_the_host_are_one_loss_with_a_fix(fields, part):
+    fix = diagnose(*podman(**fields)).problem.fix
+    assert (part in fix, is_repair(fix)) == (True, True)
+
+
+@pytest.mark.parametrize(("scripts", "end_s"), [([], 30), (["rc-local.service"], 300)])
+def test_container_is_awaited_only_while_something_may_start_it(scripts, end_s):
+    (had, has), clock, announced, steps = podman(), VirtualTime(), [], []
+    before = host({}, **had)
+    after = host({}, "second", more={"upcoming": {"next_job_s": 3600, "scripts": scripts}}, **has)
+    reader = SimpleNamespace(host="nas", read=lambda *_, **__: after)
+    policy = Policy(300, hold_s=60, settle_s=30)
+    wait = HostWait(reader, before, lambda now: assess("nas", before, now), policy, clock.monotonic)
+    wait.announce = lambda _, fix: announced.append((clock.now, is_repair(fix)))
+    wait.run(clock.sleep, steps.append)
+    assert (clock.now, announced) == (end_s, [] if scripts else [(3, True)])
+    assert ("container web" in steps[-1]) is bool(scripts)
+
+
+def test_cron_job_for_an_empty_directory_is_not_awaited(tmp_path):
+    entry = f"17 *\t* * *\troot\tcd / && run-parts --report {tmp_path}"
+    assert _does_nothing(entry)
+    (tmp_path / "job").touch()
+    assert not _does_nothing(entry)
+
+
+def test_command_that_a_boot_would_undo_is_no_fix():
+    had = Modules(loaded={"tun": Module()}, wanted=("tun",), available=("tun",))
+    loss = diagnose({"modules": had}, {"modules": had.model_copy(update={"loaded": {}})})
+    assert loss.problem.fix == "this helps only until the next boot: modprobe tun"
+
+
+@pytest.mark.parametrize(("age_s", "has_fix"), [(40, True), (60, False)])
+def test_flush_is_blamed_on_a_firewall_unit_only_if_that_ran_after_docker(age_s, has_fix):
+    loader = unit(sub="exited", type="oneshot", age_s=age_s)
+    now = units({APP: unit(), "docker.service": unit(age_s=50), "nftables.service": loader})
+    loss = diagnose({"firewall": Firewall(nat_of=("Docker",))}, {"firewall": Firewall()} | now)
+    assert is_repair(loss.problem.fix) is ("nftables.service" in loss.reason) is has_fix
+
+
+def test_nat_rule_is_saved_with_the_program_that_loads_the_rules():
+    rule = "-A POSTROUTING -o eth0 -j MASQUERADE"
+    now = units({APP: unit(), "netfilter-persistent.service": unit(sub="exited")})
+    loss = diagnose(rules(rule, table="nat"), rules(table="nat") | now)
+    assert loss.problem.fix == f"iptables -t nat {rule} && netfilter-persistent save"
+
+
+def test_heading_in_a_containers_log_is_quoted_with_the_lines_below_it():
+    def container(**fields):
+        return {"containers": {"x": Container(name="x", image="x", image_id="1", **fields)}}
+
+    run = ["(EE)", "Fatal server error:", "(EE) Server is already active", "remove /tmp/.X1-lock"]
+    log = messages([*run[2:], *run], of_unit=False)
+    had, has = container(status="running"), container(status="restarting", restarts=9)
+    assert " ".join(run[1:]) in diagnose(had, has, *log, owner="container x").reason
+
+
+def test_forwarder_without_an_upstream_has_its_log_line_and_the_edited_file():
+    def root(result):
+        query = Question(id="q", protocol="dns", endpoint="53/udp", owner=APP, port=53, name=".")
+        return {"answers": {"q": Exchange(question=query, answer=ServiceReply(result=result))}}
+
+    line = "dnsmasq: ignoring nameserver 192.0.2.10 - local interface"
+    had = root("NOERROR") | {"edited": ("/etc/motd", "/etc/network/interfaces")}
+    assert diagnose(had, root("REFUSED"), line).reason.endswith(
+        f"no longer resolve: {line} (edited since the previous boot: /etc/network/interfaces)"
+    )
+
+
+@pytest.mark.parametrize(("error", "causes"), [("mysqli_sql_exception", 1), ("TypeError", 2)])
+def test_error_page_follows_from_the_lost_database_that_its_log_names(error, causes):
+    services = {"nginx.service": service(), "db.service": service()}
+    before = host(services, **page(), **database("MariaDB"))
+    web = service(log=[(f"PHP Fatal error: Uncaught {error}", 99)])
+    after = host({"nginx.service": web}, "second", **page(500))
+    assert len(assess("nas", before, after).losses) == causes
+
+
+def test_edits_of_a_compose_file_change_only_the_restart_policies(tmp_path):
+    file = tmp_path / "my compose.yml"
+    file.write_text(COMPOSE)
+    labels = {"com.docker.compose.project.config_files": str(file)}
+    *edits, in_flow_style = (
+        restart_policy_edit(labels | {"com.docker.compose.service": name})
+        for name in ("db", "web", "cache")
+    )
+    subprocess.run(["sh", "-ec", "; ".join(edits)], check=True)
+    expected = yaml.safe_load(COMPOSE)
+    for name in ("db", "web"):
+        expected["services"][name]["restart"] = "unless-stopped"
+    assert (yaml.safe_load(file.read_text()), in_flow_style) == (expected, "")
+    assert all(map(is_repair, edits))
+
+
+def test_flush_of_dockers_rules_is_its_own_cause_and_is_not_awaited():
+    had, has = podman()
+    before = host({}, firewall=Firewall(nat_of=("Docker",)), **had)
+    after = host({}, "second", more={"upcoming": {"next_job_s": 3600}}, firewall=Firewall(), **has)
+    sample = assess("nas", before, after).sample(0, 0, has_retried=False)
+    assert sample.idle_s == {"podman/web": 3600, "firewall/Docker": 3600}
+
+
+@pytest.mark.parametrize("now", ["172.28.0.2", "172.28.0.3"])
+def test_error_about_a_containers_former_address_names_that_container(now):
+    had, has = (engines(db={"addresses": (own,)}) for own in ("172.28.0.3", now))
+    loss = diagnose(had, has | units({APP: FAILED}), "app: cannot connect to 172.28.0.3:80")
+    assert ("was the address of container db" in loss.reason) is (now == "172.28.0.2")
+
+
+@pytest.mark.parametrize("error", [False, True, None])
+def test_container_counts_as_skipped_only_if_docker_did_not_try_to_start_it(error):
+    was = Container(name="x", image="x", image_id="1", status="running", restart="unless-stopped")
+    now = was.model_copy(update={"status": "exited", "age_s": 10**6, "has_start_error": error})
+    loss = diagnose({"containers": {"x": was}}, {"containers": {"x": now}})
+    assert ("--restart always x && docker start x" in loss.problem.fix) is (error is False)

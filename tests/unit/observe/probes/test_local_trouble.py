@@ -1,0 +1,49 @@
+"""Trouble on the probing computer is not blamed on the target."""
+
+import errno
+from pathlib import Path
+
+from blackstart.drivers.time import SystemClock
+from blackstart.model.inventory import Inventory
+from blackstart.model.reach import State
+from blackstart.observe.doctor.rounds import report_missing_icmp
+from blackstart.observe.probes.base import ProbeResult, failure_from_error
+from blackstart.observe.probes.plan import probes_for
+from blackstart.observe.probes.runner import ProbeRunner
+from tests.support.common.timing import until
+from tests.support.drills.scripted_probe import Scripted
+
+
+async def test_probe_resumes_after_the_local_network_returns():
+    link = {"up": False}
+
+    async def ask():
+        return (
+            ProbeResult(True)
+            if link["up"]
+            else failure_from_error(OSError(errno.ENETUNREACH, "down"))
+        )
+
+    runner = ProbeRunner([Scripted("nas", ask)], SystemClock(), 50.0)
+    runner.start()
+    try:
+        await until(runner.local_errors, 60)
+        assert "cannot run on this computer" in runner.local_errors()[0]
+        link["up"] = True
+        await until(lambda: not runner.local_errors(), 60)
+    finally:
+        (series,) = runner.stop()
+    assert (series.broken, series.skipped > 0) == (None, True)
+    assert {it.ok for it in series.samples} == {True}
+
+
+def test_hosts_are_probed_over_ssh_without_permission_for_icmp(monkeypatch):
+    monkeypatch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: False)
+    nodes = {
+        "web": {"address": "192.0.2.1"},
+        "nas": {"address": "192.0.2.2", "role": "nas", "ssh": "none"},
+    }
+    site = Inventory.model_validate({"site": "a", "domain": "lan", "ssh": {}, "nodes": nodes})
+    assert [it.name for it in probes_for(site, Path, None)] == ["ssh web", "icmp nas"]
+    (result,) = report_missing_icmp(site)
+    assert (result.state, "cannot probe nas" in result.said) == (State.WRONG, True)

@@ -1,0 +1,256 @@
+"""Messages about unattended drills, sent by Apprise to a receiver on this computer."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Iterator
+from datetime import date
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.cli.drill import print_overdue_findings
+from blackstart.drills.safety.afterwards import TOLD
+from blackstart.drivers import notify
+from blackstart.loader.inventory import load
+from blackstart.model.inventory import Notify
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
+from blackstart.runtime.redaction import register_secret
+from blackstart.runtime.shipped import resolve_shipped
+from blackstart.verify.automation import notify as telling
+from blackstart.verify.automation.message import Message, compose_drill_message, compose_message
+from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
+from tests.support.servers.notification_receiver import Receiver
+
+NEVER = 1e9
+# Apprise loads all of its services, and one imports a module that Python is about to drop.
+pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
+
+
+@pytest.fixture
+def receiver(monkeypatch: pytest.MonkeyPatch) -> Iterator[Receiver]:
+    monkeypatch.setattr(notify, "PAUSE_S", 0.01)
+    with Receiver() as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def told(tmp_path: Path, *stories: Story, more: tuple[str, ...] = ()) -> Any:
+    made = [make(tmp_path, story, number) for number, story in enumerate(stories)]
+    return compose_drill_message("home", [read_directory(path) for path in made], more)
+
+
+def failed(name: str, target: str, reason: str) -> Judgement:
+    return Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
+
+
+def test_failure_notification_title_names_unrecovered_hosts_and_counts_their_dependents(
+    tmp_path: Path,
+) -> None:
+    """docker1 stays off, so the web service on it is a consequence."""
+    gone = dict.fromkeys(("icmp docker1", "http web", "icmp k3s1"), (3.0, NEVER))
+    wrong = (
+        failed("guests_boot", "pve1", "docker1 is off"),
+        failed("services", "web", "no answer"),
+    )
+    found = told(tmp_path, Story(downs={**REBOOT_OF_PVE1, **gone}, extra=wrong))
+    assert found.title == (
+        "FAIL home: test_node_reboot[pve1]: "
+        "did not recover: docker1, k3s1 (dependents also down: 1)"
+    )
+    assert "  guests_boot [pve1]: docker1 is off" in found.body.splitlines()
+
+
+def test_drills_of_one_run_are_sent_in_one_notification_with_the_worst_result_first(
+    tmp_path: Path,
+) -> None:
+    late = failed("addresses_stable", "pve2", "k3s2 has another address")
+    found = told(
+        tmp_path,
+        Story(),
+        Story(node="pve2", extra=(late,)),
+        Story(refused=("window: it is closed",)),
+        more=("slower: test_node_reboot[pve1]: guest/maas after 3m00s, usually 58s",),
+    )
+    assert found.verdict is Verdict.FAIL
+    assert found.title.startswith(
+        "FAIL home: test_node_reboot[pve2]: addresses_stable [pve2]: k3s2"
+    )
+    assert found.title.endswith("(and 2 more drills)")
+    heads = [line.split(":")[0] for line in found.body.splitlines() if not line.startswith(" ")]
+    assert heads == [
+        "FAIL test_node_reboot[pve2]",
+        "UNPROVEN test_node_reboot[pve1]",
+        "PASS test_node_reboot[pve1]",
+        "slower",
+    ]
+
+
+def test_notification_has_each_cause_once_with_its_fix_and_absolute_paths(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("home.yaml").touch()
+    reason = f"wiki no longer runs: {'log ' * 90}; on pve1: docker start wiki"
+    evidence = ("if it is intended, add to `tolerate:` the path 'hosts/pve1/containers/wiki'",)
+    loss = failed("came-back", "pve1", reason).model_copy(update={"evidence": evidence})
+    row = failed("containers-run", "on pve1", "lost: wiki")
+    refused = Story(refused=("not-halted: run: blackstart resume --inventory home.yaml",))
+    body = told(Path("drills"), Story(extra=(row, loss)), refused, refused).body
+    assert (body.count("wiki no longer runs"), body.count("lost: wiki")) == (1, 0)
+    assert "    fix: docker start wiki  # on pve1" in body.splitlines()
+    assert body.count(f"resume --inventory {tmp_path}/home.yaml") == 1
+    assert body.count(f"evidence: {tmp_path}/drills/") == 3
+
+
+def test_notification_title_puts_an_unreverted_fault_first(tmp_path: Path) -> None:
+    found = told(tmp_path, Story(stops_after="fault.injected"))
+    assert found.title.startswith(
+        "UNPROVEN home: test_node_reboot[pve1]: NOT REVERTED: reboot on pve1"
+    )
+    assert "blackstart recover" in found.body
+
+
+def test_notification_is_truncated_and_its_secrets_are_redacted(receiver: Receiver) -> None:
+    register_secret("hunter2-hunter2")
+    said = f"password=abcdefgh\nhunter2-hunter2 {'x' * 999}"
+    made = compose_message(Verdict.FAIL, "home", said, ["hunter2-hunter2", "y" * 999])
+    assert (len(made.title), [len(line) for line in made.body.splitlines()]) == (150, [15, 300])
+    assert notify.send({"a": receiver.url("json")}, made.title, made.body, good=False) == {}
+    ((_, sent),) = receiver.got
+    assert "hunter2" not in str(sent)
+    assert "abcdefgh" not in str(sent)
+    assert "\n" not in sent["title"]
+
+
+def test_notification_is_delivered_and_the_heartbeat_monitor_pinged(
+    receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    wanted = {
+        "ntfy": receiver.url("json"),
+        "alive": receiver.url("http"),
+        "bad": "no-service",
+    }
+    for name, text in wanted.items():
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o600)
+    site = load(resolve_shipped("inventory/rack.yaml"))
+    to = tuple(f"file:{tmp_path / name}" for name in ("ntfy", "bad", "missing"))
+    receiver.refusing = 1  # it is tried again
+    given = Notify(to=to, alive=f"file:{tmp_path / 'alive'}")
+    odd = "<b>a_b*c</b>"
+    telling.send_with_heartbeat(
+        site.model_copy(update={"notify": given}),
+        compose_message(Verdict.FAIL, "home", odd, ["line"]),
+    )
+    (_, first), (_, sent), (how, _) = receiver.got
+    assert (first, how) == (sent, "GET")
+    assert (sent["title"], sent["message"], sent["type"]) == (
+        "FAIL home: <b>a_b*c</b>",
+        "line",
+        "failure",
+    )
+    said = capsys.readouterr().err
+    assert said.count("could not notify") == 2
+    assert "Apprise does not recognise this URL" in said
+    assert "s3cret" not in said
+
+
+def test_failed_notification_delivery_returns_an_error_without_raising(
+    receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    receiver.refusing = 99
+    assert notify.send({"a": receiver.url("json")}, "t", "b", good=True) == {
+        "a": "delivery failed after 3 attempts"
+    }
+    assert (
+        notify.ping_monitors({"a": receiver.url("http"), "b": "http://[::bad"})["b"]
+        == "the heartbeat URL is not a valid URL"
+    )
+
+
+def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path: Path) -> None:
+    (tmp_path / "ntfy").write_text(receiver.url("json"))
+    (tmp_path / "ntfy").chmod(0o600)
+    given = Notify(to=(f"file:{tmp_path / 'ntfy'}",))
+    site = load(resolve_shipped("inventory/rack.yaml")).model_copy(update={"notify": given})
+    drills = tmp_path / "drills"
+    make(drills, Story(), 1)
+    with telling.notifying_about_drills(site, ["--drills", str(drills)]):
+        make(drills, Story(), 2)
+    assert receiver.got == []
+    with telling.notifying_about_drills(site, [f"--drills={drills}", "--unattended"]):
+        make(drills, Story(refused=("window: closed",)), 3)
+        other = make(drills, Story(refused=("x",), site="home"), 4)
+    (entry,) = read_directory(drills / "20260101-030000-test_node_reboot-pve1").journal.of(TOLD)
+    assert entry.data["title"].startswith("UNPROVEN rack: test_node_reboot[pve1]: refused")
+    assert entry.data["to"] == [{"service": "JSON", "arrived": True, "why": ""}]
+    assert "s3cret" not in json.dumps(entry.data)
+    assert read_directory(other).journal.of(TOLD) == (), "another site has its own messages"
+    with (
+        pytest.raises(KeyboardInterrupt),
+        telling.notifying_about_drills(site, ["--drills", str(drills), "--unattended"]),
+    ):
+        raise KeyboardInterrupt
+    titles = [sent["title"] for _, sent in receiver.got]
+    assert titles[0] == entry.data["title"]
+    assert titles[1].startswith("UNPROVEN rack: no drill was run")
+
+
+def late_finding(drills: Path, site: str) -> None:
+    """A drill that found something, with an owner and a date that has passed."""
+    make(drills, Story(extra=(failed("services", "web", "no answer"),)), 1)
+
+    def owned(book: Book) -> Book:
+        late = {"owner": "anna", "due": date(2026, 1, 31)}
+        found = (item.model_copy(update=late) for item in with_new_runs(book, drills).findings)
+        return book.model_copy(update={"findings": tuple(found)})
+
+    update_under_lock(findings_file(drills, site), owned)
+
+
+def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path: Path) -> None:
+    site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
+    late_finding(drills, site.site)
+    with pytest.MonkeyPatch.context() as patched:
+        told: list[Message] = []
+        patched.setattr(
+            telling, "send_with_heartbeat", lambda _, message: told.append(message) or ()
+        )
+        given = site.model_copy(update={"notify": Notify()})
+        with telling.notifying_about_drills(given, [f"--drills={drills}", "--unattended"]):
+            make(drills, Story(node="pve2"), 2)
+    line = "overdue: services [web], test_node_reboot[pve1]: anna, due 2026-01-31"
+    assert told[0].body.splitlines()[-1] == line
+
+
+def test_overdue_findings_are_printed_with_owner_and_due_date(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
+    late_finding(drills, site.site)
+    print_overdue_findings(site, ["--drills", str(drills)])
+    line = "overdue: services [web], test_node_reboot[pve1]: anna, due 2026-01-31\n"
+    assert capsys.readouterr() == (line, "")
+    findings_file(drills, site.site).write_text("{")
+    print_overdue_findings(site, ["--drills", str(drills)])
+    assert capsys.readouterr().err.startswith("the findings could not be saved: ")
+
+
+@pytest.mark.parametrize(
+    ("words", "where"),
+    [
+        ((), "reports/drills"),
+        (("scenarios/test_node_reboot.py",), "reports/drills"),
+        (("--drills", "mine", "-q"), "mine"),
+        (("-q", "--drills=mine"), "mine"),
+        (("--drills",), "."),
+    ],
+)
+def test_drill_results_directory_comes_from_the_drills_option_or_defaults_to_reports(
+    words: tuple[str, ...], where: str
+) -> None:
+    assert telling.drills_directory(words) == Path(where)

@@ -1,0 +1,157 @@
+"""The real guards decide, without running a scenario, whether a schedule would be refused."""
+
+import json
+import os
+import pwd
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
+from blackstart.drills.safety.journal import Journal
+from blackstart.drills.safety.lease import hold_site_lock, lease_directory
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drivers.time import SystemClock
+from blackstart.errors import Unproven
+from blackstart.model.strength import KEY, STEP
+from blackstart.plugin.terms import is_ci_job
+from blackstart.verify.automation import systemd
+from blackstart.verify.automation.outlook import next_drill_time, read_outlook
+from blackstart.verify.automation.schedule import Pause, Schedule
+
+NOW = datetime.now(UTC)
+SCENARIO = """\
+import pathlib, pytest
+
+@pytest.fixture(autouse=True)
+def side_effect():
+    pathlib.Path("touched").touch()
+
+@pytest.mark.drill(fault="cpu-load", budget="3m")
+def test_own(drill):
+    raise SystemExit
+"""
+
+
+@pytest.fixture(autouse=True)
+def _site(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "state"))
+    consent = {"until": f"{NOW + timedelta(days=7):%F}"}
+    may_break = {"reboot": consent, "cpu-load": consent | {"max_duration": "10m"}}
+    inventory = {
+        "site": "lab",
+        "domain": "lab.test",
+        "ssh": {"user": "root", "known_hosts": f"file:{tmp_path}/known_hosts"},
+        "nodes": {"box": {"address": "127.0.0.9", "role": "host", "may_break": may_break}},
+    }
+    Path("lab.yaml").write_text(json.dumps(inventory))
+
+
+def schedule(*words, **fields):
+    paths = {"inventory": str(Path("lab.yaml").absolute()), "directory": str(Path.cwd())}
+    return Schedule(
+        name="weekly",
+        site="lab",
+        calendar="daily",
+        words=words,
+        refuses_blockers=True,
+        **paths,
+        **fields,
+    )
+
+
+def record_drills(scenario, fault, count, failure=None, **strength):
+    plan = FaultPlan(fault, "box", Reversibility.SELF_HEALING, (), (), parameters={KEY: strength})
+    for number in range(count):
+        journal = Journal(Path(f"reports/drills/{number}"), SystemClock())
+        journal.write(
+            "drill.begin",
+            site="lab",
+            scenario=scenario,
+            fault=fault,
+            targets=["box"],
+            budget_s=60,
+            hold_s=1,
+        )
+        journal.write(STEP, **strength)
+        journal.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
+        journal.write("fault.closed", fault=fault, target="box")
+        if failure:
+            journal.write("judgement", name="own", target="box", verdict="fail", reason=failure)
+        journal.write("drill.end", verdict="fail" if failure else "pass")
+        journal.close()
+
+
+def obstacles(*words, due=NOW):
+    return [obstacle.text for obstacle in read_outlook(schedule(*words), due).obstacles]
+
+
+def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_remedies():
+    record_drills("test_node_reboot[box]", "reboot", 2)
+    consent, practised = obstacles("-k", "test_node_reboot[box]", due=NOW + timedelta(days=8))
+    assert "extend `until:`" in consent
+    assert "2 of 3 attended passes" in practised
+    assert practised.endswith("blackstart schedule run weekly")
+
+
+def test_open_finding_is_named_with_the_command_that_marks_it_repaired():
+    record_drills("test_node_reboot[box]", "reboot", 1, failure="the queue is stuck")
+    _, blocker = obstacles("-k", "test_node_reboot[box]")
+    assert "the queue is stuck" in blocker
+    assert "blackstart findings repaired " in blocker
+
+
+def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_code():
+    Path("test_mine.py").write_text(SCENARIO)
+    record_drills("test_own", "cpu-load", 3, values={"duration": 90}, defaults={"duration": 60})
+    assert obstacles("test_mine.py") == []
+    (stronger,) = obstacles("test_mine.py", "--set", "duration=5m")
+    assert "0 of 3 attended passes with at least duration=5m" in stronger
+    assert not Path("touched").exists()
+
+
+def test_drill_that_is_selected_by_its_file_name_is_named():
+    Path("test_mine.py").write_text(SCENARIO + SCENARIO.replace("test_own", "test_mine"))
+    outlook = read_outlook(schedule("test_mine.py", "-k", "test_mine"), NOW)
+    assert outlook.notes == (
+        "-k selects test_own only because it matches the file name test_mine.py; "
+        "to leave that out: -k 'test_mine and not test_own'",
+    )
+    assert len(outlook.obstacles) == 2, "both stay selected"
+
+
+def test_schedule_that_cannot_start_any_drill_is_an_obstacle():
+    assert obstacles("-k", "renamed") == ["its arguments select no drill that can run here"]
+    Path("lab.yaml").unlink()
+    assert "lab.yaml" in obstacles()[0]
+
+
+def test_outlook_is_unproven_during_a_drill():
+    with hold_site_lock("lab", "test", SystemClock(), lease_directory()), pytest.raises(Unproven):
+        obstacles()
+
+
+def test_next_drill_is_the_first_after_a_pause(monkeypatch):
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, after: after + timedelta(hours=3))
+    due = next_drill_time(schedule(pauses=[Pause.parse("2000-01-01..2099-01-06")]))
+    assert f"{due:%F}" == "2099-01-07"
+
+
+@pytest.mark.parametrize(
+    ("ci", "terminal", "expected"),
+    [("true", "missing", True), ("true", os.devnull, False), ("", "missing", False)],
+)
+def test_only_a_run_with_ci_set_and_no_terminal_is_a_ci_job(monkeypatch, ci, terminal, expected):
+    monkeypatch.setenv("CI", ci)
+    monkeypatch.setattr(os, "ctermid", lambda: terminal)
+    assert is_ci_job() is expected
+
+
+def test_logout_warning_is_only_for_a_user_without_lingering(monkeypatch, tmp_path):
+    monkeypatch.setattr(os, "geteuid", lambda: pwd.getpwnam("nobody").pw_uid)
+    monkeypatch.setattr(systemd, "LINGER_DIRECTORY", tmp_path)
+    assert systemd.logout_warning().endswith("sudo loginctl enable-linger nobody")
+    (tmp_path / "nobody").touch()
+    assert systemd.logout_warning() == ""

@@ -1,0 +1,216 @@
+"""Schedules as units of systemd: what is written is read back, whatever a path is called."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from datetime import UTC, date, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart.cli import schedule as cli_schedule
+from blackstart.cli.main import blackstart
+from blackstart.errors import UsageError
+from blackstart.reports.history.record import missed_runs
+from blackstart.verify.automation import schedule_result, systemd
+from blackstart.verify.automation.schedule import (
+    Pause,
+    Schedule,
+    cron_command,
+    format_service,
+    format_timer,
+    read_schedule,
+)
+
+ODD = "my $HOME 100% \"site\" 'x' \\ é"
+
+
+def odd(tmp_path: Path) -> Schedule:
+    directory = tmp_path / ODD
+    directory.mkdir()
+    return Schedule(
+        name="weekly",
+        site="home",
+        inventory=str(directory / "home.yaml"),
+        directory=str(directory),
+        calendar="Sat 03:00",
+        jitter_s=900,
+        pauses=(Pause.parse("2026-12-24..2027-01-06"), Pause.parse("2027-05-01")),
+        words=("-k", ODD),
+    )
+
+
+def test_schedule_written_as_systemd_units_reads_back_equal_and_passes_systemd_analyze(
+    tmp_path: Path,
+) -> None:
+    wanted = odd(tmp_path)
+    python = tmp_path / "my $HOME 100% é/python"  # systemd takes no quotes in a program's name
+    python.parent.mkdir()
+    python.write_text("#!/bin/sh\n")
+    python.chmod(0o755)
+    units = tmp_path / "blackstart-weekly.service", tmp_path / "blackstart-weekly.timer"
+    units[0].write_text(format_service(wanted, str(python), str(tmp_path / ODD)))
+    units[1].write_text(format_timer(wanted))
+    assert read_schedule(units[0]) == wanted
+    if shutil.which("systemd-analyze") is None:
+        pytest.skip("no systemd-analyze to ask: apt install systemd")
+    done = subprocess.run(
+        ["systemd-analyze", "verify", *units],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    about_ours = [line for line in done.stderr.splitlines() if "weekly" in line]
+    assert (done.returncode, about_ours) == (0, [])
+
+
+def test_cron_command_quotes_every_argument(tmp_path: Path) -> None:
+    wanted = odd(tmp_path)
+    line = cron_command(wanted.directory, wanted.drill_command("printf '%s\\n' #")).replace(
+        "\\%", "%"
+    )
+    shown = subprocess.run(
+        ["sh", "-c", line.replace("'printf '\"'\"'%s\\n'\"'\"' #'", "printf '%s\\n'")],
+        capture_output=True,
+        text=True,
+        timeout=10,
+        check=True,
+    )
+    assert ODD in shown.stdout.splitlines()
+
+
+@pytest.mark.parametrize(
+    ("day", "paused"),
+    [
+        ("2026-12-23", False),
+        ("2026-12-24", True),
+        ("2027-01-06", True),
+        ("2027-01-07", False),
+        ("2027-05-01", True),
+    ],
+)
+def test_schedule_pause_includes_its_first_and_last_day(
+    tmp_path: Path, day: str, paused: bool
+) -> None:
+    assert (odd(tmp_path).pause_on(date.fromisoformat(day)) is not None) is paused
+
+
+@pytest.mark.parametrize("text", ["2027-01-06..2026-12-24", "christmas", "2026-12-24..", "..", ""])
+def test_invalid_date_range_for_a_schedule_pause_is_rejected(text: str) -> None:
+    with pytest.raises(ValueError, match=r"\S"):
+        Pause.parse(text)
+
+
+def test_next_run_time_from_systemd_analyze_is_parsed_as_utc_in_any_time_zone() -> None:
+    at_home = "    Next elapse: Sat 2026-12-26 03:00:00 CET\n"
+    at_home += "       (in UTC): Sat 2026-12-26 02:00:00 UTC\n"
+    assert systemd.parse_next_elapse(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
+    in_utc = "    Next elapse: Sat 2026-12-26 03:00:00 UTC\n       From now: 5 days left\n"
+    assert systemd.parse_next_elapse(in_utc) == datetime(2026, 12, 26, 3, tzinfo=UTC)
+    with pytest.raises(ValueError, match="never"):
+        systemd.parse_next_elapse("    Next elapse: never\n")
+
+
+def test_error_for_a_damaged_schedule_file_suggests_the_schedule_remove_command(
+    tmp_path: Path,
+) -> None:
+    for text in ("", "Schedule={", 'Schedule={"name": "x"}', "Schedule=[]"):
+        (tmp_path / "blackstart-x.service").write_text(text)
+        with pytest.raises(UsageError, match="blackstart schedule remove x"):
+            read_schedule(tmp_path / "blackstart-x.service")
+    with pytest.raises(UsageError, match="there is no schedule 'y'"):
+        read_schedule(tmp_path / "blackstart-y.service")
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (["Weekly", "--on", "Sat"], "name: "),
+        (["x" * 60, "--on", "Sat"], "name: "),
+        (["weekly", "--on", "Sat\nExecStart=x"], "calendar: "),
+        (["weekly", "--on", "Sat", "--jitter", "15"], "15"),
+        (["weekly", "--on", "Sat", "--jitter", "2d"], "jitter_s: "),
+        (["weekly", "--on", "Sat", "--except", "christmas"], "christmas"),
+    ],
+)
+def test_invalid_schedule_is_rejected_before_anything_is_written(
+    words: list[str], said: str
+) -> None:
+    done = CliRunner().invoke(blackstart, ["schedule", "add", *words])
+    assert isinstance(done.exception, UsageError)
+    assert said in str(done.exception)
+
+
+def test_schedule_rejects_secrets_from_environment_variables(tmp_path: Path) -> None:
+    words = ["schedule", "add", "weekly", "--on", "Sat"]
+    done = CliRunner().invoke(blackstart, [*words, "--inventory", "inventory/example-homelab.yaml"])
+    assert "cannot read your shell's variables: env:PVE_TOKEN" in str(done.exception)
+
+
+def test_scheduled_run_that_ends_before_any_drill_is_recorded_as_missed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Such as one whose scenario was renamed: nothing else would show that it proves nothing."""
+    wanted = odd(tmp_path).model_copy(update={"jitter_s": 0, "pauses": ()})
+    (tmp_path / "blackstart-weekly.service").write_text(format_service(wanted, "python"))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, since: since)
+    monkeypatch.setattr(cli_schedule, "run_forwarding_signals", lambda _: 2)
+    for words in (["--timed"], []):
+        done = CliRunner().invoke(blackstart, ["schedule", "run", "weekly", *words])
+        assert done.exit_code == 2
+    (missed,) = missed_runs(Path(wanted.directory, "reports/drills"), "home")
+    assert missed.why == "the run ended with exit code 2 before any drill started"
+
+
+@pytest.mark.parametrize(
+    ("zone", "hour"), [("GMT0", 3), ("<-00>0", 3), ("UTC", 3), ("CET-1", 2), ("<-01>1", 4)]
+)
+def test_next_scheduled_run_is_correct_in_time_zones_equal_to_utc_under_another_name(
+    zone: str, hour: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if shutil.which("systemd-analyze") is None:
+        pytest.skip("no systemd-analyze to ask: apt install systemd")
+    monkeypatch.setenv("TZ", zone)
+    due = systemd.next_elapse("Sat 03:00", datetime(2026, 12, 24, tzinfo=UTC))
+    assert due == datetime(2026, 12, 26, hour, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    ("result", "status", "recorded", "outcome"),
+    [
+        (
+            "success",
+            "0",
+            None,
+            "result unknown, none was recorded for this drill before the last boot",
+        ),
+        ("success", "0", "exit 2", "exit 2"),
+        ("success", "0", "pass", "pass"),
+        ("exit-code", "203", "pass", "exit 203"),
+        ("signal", "1", None, "did not finish (signal)"),
+        ("resources", "0", None, "did not finish (resources)"),
+    ],
+)
+def test_schedule_status_shows_the_recorded_drill_result_or_unknown_when_systemd_reports_exit_0(
+    result: str, status: str, recorded: str | None, outcome: str
+) -> None:
+    shown = {"Result": result, "ExecMainStatus": status}
+    assert cli_schedule._describe_last_run("Sat", shown, recorded) == f"last Sat: {outcome}"
+
+
+def test_scheduled_run_on_an_excluded_date_is_recorded_as_skipped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    always = Pause.parse("2000-01-01..2999-01-01")
+    wanted = odd(tmp_path).model_copy(update={"pauses": (always,)})
+    (tmp_path / "blackstart-weekly.service").write_text(format_service(wanted, "python"))
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
+    began = datetime.now(UTC)
+    assert CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"]).exit_code == 0
+    assert schedule_result.outcome_since(wanted, began) == f"skipped (--except {always})"
+    assert schedule_result.outcome_since(wanted, began + timedelta(days=7)) is None
