@@ -17,13 +17,13 @@ from typing import Any
 import results
 
 from blackstart.cli.main import GC_THRESHOLD
-from blackstart.model.circumstances import HighAvailability
-from blackstart.model.facts import GuestFacts, ProxmoxClusterFacts, SiteFacts
-from blackstart.model.host_boot import FstabLine
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.boot import FstabLine
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts, ProxmoxClusterFacts, SiteFacts
+from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.values.observed import Observed
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootInputs, HostNames
 from blackstart.predict.graph.outlook import analyse_boot_graph

@@ -26,7 +26,7 @@ import results
 from own_core import OwnCore
 
 from blackstart.drivers.time import SystemClock
-from blackstart.model.samples import Sample, longest_silence_s, outages
+from blackstart.model.outages.samples import Sample, longest_silence_s, outages
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.observe.probes.tcp import TcpProbe
 

@@ -39,7 +39,7 @@ from one_host import one_host
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
-from blackstart.model.pacing import scale_for_slow_hosts
+from blackstart.model.site.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, inputs_of_a_drill
 from blackstart.practice.rack import record

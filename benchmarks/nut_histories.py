@@ -24,7 +24,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from blackstart.model.power_history import PowerStep
+from blackstart.model.outages.power_history import PowerStep
 from blackstart.pace import paced
 from blackstart.predict.power.topology import PowerSetup
 from tests import programs

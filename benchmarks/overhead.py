@@ -28,7 +28,7 @@ from typing import Any
 import results
 from one_host import ADDRESS, HOLD_S, STARTS_S, one_host
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import Summary, stored_summary
 
 GOAL_S = 3.0

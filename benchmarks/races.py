@@ -19,7 +19,7 @@ import results
 
 from blackstart.copies.twin.races.trial import BOOT_KIND, SURVEYING
 from blackstart.loader.inventory import load
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.runtime.invocation import module_command
 from tests.support.copies.boot_race_model import AFTER, REDIS, World, home
 

@@ -39,7 +39,7 @@ from blackstart.copies.twin.machine import Machine, Plan
 from blackstart.copies.twin.reader import Reader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.practice.rack.phases import Phases
 from blackstart.practice.rack.twin_demo import host as demo

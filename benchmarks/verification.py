@@ -33,8 +33,8 @@ from loopback_hosts import Hosts, listening
 from blackstart.drivers.sections import build_script
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, HostBoots
 
 ONE_BY_ONE = 1

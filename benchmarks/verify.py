@@ -28,8 +28,8 @@ import results
 from blackstart.connect.locate import location_of
 from blackstart.drivers.sections import build_script
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.boot import SECTIONS
 from blackstart.secrets import resolve_path
 

@@ -31,7 +31,7 @@ SHARED = 20.0
 os.environ["BLACKSTART_SLOWNESS"] = str(SHARED)  # before the import of what it scales
 
 from blackstart.connect.wiring import connect  # noqa: E402
-from blackstart.model.inventory import Inventory  # noqa: E402
+from blackstart.model.site.inventory import Inventory  # noqa: E402
 from blackstart.observe.collect.looking import HOSTS, take_snapshots  # noqa: E402
 from blackstart.plugin.engine import START, Client, read_site_on_workers  # noqa: E402
 

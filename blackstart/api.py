@@ -64,16 +64,8 @@ from blackstart.drills.invariants import (
 )
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.errors import Unproven
-from blackstart.model.boot_schedule import BootPrediction
-from blackstart.model.hosting import other_name_servers
-from blackstart.model.inventory import Inventory
-from blackstart.model.power_history import (
-    battery_low_event,
-    mains_failure_event,
-    mains_return_event,
-)
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.service_units import (
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.hosts.service_units import (
     COROSYNC_UNITS,
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
@@ -81,7 +73,15 @@ from blackstart.model.service_units import (
     LIBVIRT_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.outages.boot_schedule import BootPrediction
+from blackstart.model.outages.power_history import (
+    battery_low_event,
+    mains_failure_event,
+    mains_return_event,
+)
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.hosting import other_name_servers
+from blackstart.model.site.inventory import Inventory
 
 __all__ = [
     "COROSYNC_UNITS",

@@ -26,7 +26,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from blackstart.model.cause import Cause, timeout_cause
+from blackstart.model.results.cause import Cause, timeout_cause
 from blackstart.runtime.redaction import mask, redact
 
 

@@ -1,21 +1,7 @@
 """The public types of the facts that checks and invariants receive."""
 
 from blackstart.checking.clusters import ClusterViewsByHost
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind
-from blackstart.model.cluster import Cluster
-from blackstart.model.dhcp_facts import DhcpFacts
-from blackstart.model.domain_needs import DomainRequirement
-from blackstart.model.facts import (
-    CertificateFacts,
-    ComposeFacts,
-    GuestFacts,
-    HostFacts,
-    Mount,
-    ProxmoxClusterFacts,
-    SiteFacts,
-)
-from blackstart.model.host_acts import BootCommand
-from blackstart.model.host_boot import (
+from blackstart.model.hosts.boot import (
     AddressBoundService,
     CrypttabLine,
     DeviceWithDriver,
@@ -26,22 +12,19 @@ from blackstart.model.host_boot import (
     ModprobeChanges,
     SelinuxProgram,
 )
-from blackstart.model.host_boot_files import BootFile
-from blackstart.model.host_by_hand import IscsiSession, ManualProcess
-from blackstart.model.host_docker import DockerContainer
-from blackstart.model.host_network import BridgePortVlans, InterfaceConfig, Nic
-from blackstart.model.host_podman import PodmanContainer
-from blackstart.model.host_power import HostPower, UpsAppliance, UpsSoftware
-from blackstart.model.host_services import MissingServiceDependency, RejectedUnit
-from blackstart.model.host_storage import EncryptedDataset, MountedFilesystem, Pool
-from blackstart.model.host_units import Unit
-from blackstart.model.incus_guests import IncusFacts, IncusInstance
-from blackstart.model.inventory import Backup, Inventory
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
-from blackstart.model.located import FileLocation, Line
-from blackstart.model.maas_facts import MaasFacts, RackController
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hosts.boot_commands import BootCommand
+from blackstart.model.hosts.boot_files import BootFile
+from blackstart.model.hosts.docker import DockerContainer
+from blackstart.model.hosts.manual_changes import IscsiSession, ManualProcess
+from blackstart.model.hosts.network import BridgePortVlans, InterfaceConfig, Nic
+from blackstart.model.hosts.podman import PodmanContainer
+from blackstart.model.hosts.power import HostPower, UpsAppliance, UpsSoftware
+from blackstart.model.hosts.services import MissingServiceDependency, RejectedUnit
+from blackstart.model.hosts.storage import EncryptedDataset, MountedFilesystem, Pool
+from blackstart.model.hosts.units import Unit
+from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.incus_guests import IncusFacts, IncusInstance
+from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
     HypervisorFacts,
     ProxmoxFacts,
@@ -49,7 +32,22 @@ from blackstart.model.proxmox_facts import (
     StorageDefinition,
     Volume,
 )
-from blackstart.model.readiness import (
+from blackstart.model.network.dhcp_facts import DhcpFacts
+from blackstart.model.network.maas_facts import MaasFacts, RackController
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
+from blackstart.model.site.inventory import Backup, Inventory
+from blackstart.model.snapshots.cluster import Cluster
+from blackstart.model.snapshots.facts import (
+    CertificateFacts,
+    ComposeFacts,
+    GuestFacts,
+    HostFacts,
+    Mount,
+    ProxmoxClusterFacts,
+    SiteFacts,
+)
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
+from blackstart.model.snapshots.readiness import (
     BmcFacts,
     DomainLogEvent,
     DomainLogEvents,
@@ -60,6 +58,8 @@ from blackstart.model.readiness import (
     LibvirtResource,
     PveConfigBackup,
 )
+from blackstart.model.values.located import FileLocation, Line
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.power.forecast import PowerForecast
 from blackstart.predict.upgrades.pending import (

@@ -14,7 +14,7 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from blackstart.errors import UsageError
-from blackstart.model.saved_text import STRAY, decode, find_markdown_fences, stray_name
+from blackstart.model.values.encodings import STRAY, decode, find_markdown_fences, stray_name
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import REDACTED, SHORTEST, register_secret
 

@@ -11,25 +11,25 @@ from blackstart._compat.members import OldAttribute
 from blackstart.checking.accepting import raise_unless_accepted
 from blackstart.errors import Found
 from blackstart.errors import Unproven as Unproven
-from blackstart.model.address_findings import (
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.network.address_findings import (
     Finding,
     FindingKind,
     Judged,
     Waived,
     evaluate_address_book,
 )
-from blackstart.model.address_map import address_map
-from blackstart.model.address_rows import address_book
-from blackstart.model.cause import Cause as Cause
-from blackstart.model.cause import first_cause_if_all_known
-from blackstart.model.facts import GuestFacts, Observed, SiteFacts
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.k3s_facts import K3sFacts
-from blackstart.model.lease_time import lease_to_outlast_s
-from blackstart.model.located import FileLocation
-from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.observed import cache_last_call
+from blackstart.model.network.address_map import address_map
+from blackstart.model.network.address_rows import address_book
+from blackstart.model.network.lease_time import lease_to_outlast_s
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.results.cause import Cause as Cause
+from blackstart.model.results.cause import first_cause_if_all_known
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts
+from blackstart.model.snapshots.k3s_facts import K3sFacts
+from blackstart.model.values.located import FileLocation
+from blackstart.model.values.observed import cache_last_call
 from blackstart.runtime.invocation import blackstart_command
 
 T = TypeVar("T")

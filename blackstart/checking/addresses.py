@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 
 from blackstart.checking import value_of
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_network import InterfaceConfig, Nic
-from blackstart.model.host_units import (
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.network import InterfaceConfig, Nic
+from blackstart.model.hosts.units import (
     IFUPDOWN_UNIT,
     IFUPDOWN_WAIT_ONLINE_UNIT,
     NETWORK_ONLINE_TARGET,

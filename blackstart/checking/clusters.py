@@ -8,14 +8,14 @@ import pytest
 
 from blackstart.checking import expect, value_of
 from blackstart.checking.accepting import omit_accepted_unless_all
-from blackstart.model.act import REBOOT, Act
-from blackstart.model.cluster import Cluster, View
-from blackstart.model.facts import SiteFacts
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.impact import impact
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.redundancy import GROUP, NEVER_DOWN, declared_guest_clusters
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.outages.impact import impact
+from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.redundancy import GROUP, NEVER_DOWN, declared_guest_clusters
+from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.kinds import proxmox
 from blackstart.observe.clusters.rules import (
     Damage,

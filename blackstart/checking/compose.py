@@ -6,7 +6,7 @@ import posixpath
 import re
 from collections.abc import Iterable
 
-from blackstart.model.host_docker import DockerContainer
+from blackstart.model.hosts.docker import DockerContainer
 
 
 def matches_compose_project(

@@ -8,8 +8,8 @@ from shlex import quote
 from blackstart.checking.fixes import edit_file_command, join_fixes, with_shell_comment
 from blackstart.checking.packages import package_install_command
 from blackstart.linux.systemd import quote_units
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.located import FileLocation
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.values.located import FileLocation
 
 FIREWALL_UNITS = ("nftables.service", "netfilter-persistent.service", "iptables.service")
 """Restarting these units can delete the rules that Docker and libvirt have added."""

@@ -11,17 +11,17 @@ import pytest
 from blackstart.checking import HostBootView, value_of
 from blackstart.checking.compose import matches_compose_project
 from blackstart.errors import Unproven
-from blackstart.model import mounting
-from blackstart.model.host_acts import (
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.boot_commands import (
     STARTS,
     BootCommand,
     commands_run_at_boot,
     find_boot_script_running,
 )
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_docker import DockerContainer, DockerFacts, Starter
-from blackstart.model.host_storage import MountedFilesystem
-from blackstart.model.host_units import (
+from blackstart.model.hosts.docker import DockerContainer, DockerFacts, Starter
+from blackstart.model.hosts.storage import MountedFilesystem
+from blackstart.model.hosts.units import (
     CUSTOM_UNIT_DIRECTORIES,
     TRUENAS_MIDDLEWARE_UNIT,
     TRUENAS_ZFS_UNITS,
@@ -30,7 +30,7 @@ from blackstart.model.host_units import (
     expand_unit_specifiers,
     units_ordered_before,
 )
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 BOOT_RESTART_POLICIES = ("always", "unless-stopped")
 """Restart policies that start a container with Docker; ``on-failure`` does not (docker-run(1))."""
@@ -289,7 +289,7 @@ def mounts_not_awaited_by_docker(
     """
     needed: dict[str, tuple[MountedFilesystem, list[str]]] = {}
     for path, names in paths.items():
-        item = mounting.non_root_mount_containing(value_of(facts.mounted), path)
+        item = fstab.non_root_mount_containing(value_of(facts.mounted), path)
         if item is not None:
             needed.setdefault(item.target, (item, []))[1].extend(names)
     for item, names in needed.values():

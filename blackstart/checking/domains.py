@@ -19,18 +19,18 @@ from blackstart.checking.addresses import (
 )
 from blackstart.checking.fixes import add_drop_in_command
 from blackstart.errors import Unproven
-from blackstart.model import mounting
-from blackstart.model.domain_needs import DomainRequirement
-from blackstart.model.host_acts import commands_run_at_boot, find_boot_script_running
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_storage import MountedFilesystem
-from blackstart.model.host_units import (
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.boot_commands import commands_run_at_boot, find_boot_script_running
+from blackstart.model.hosts.storage import MountedFilesystem
+from blackstart.model.hosts.units import (
     CUSTOM_UNIT_DIRECTORIES,
     TRUENAS_MIDDLEWARE_UNIT,
     units_ordered_before,
 )
-from blackstart.model.libvirt_guests import Connection
-from blackstart.model.readiness import LibvirtFacts
+from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.libvirt_guests import Connection
+from blackstart.model.snapshots.readiness import LibvirtFacts
 
 LIBVIRT_HOOKS_DIRECTORY = "/etc/libvirt/hooks/"
 OTHER_HOOKS = re.compile(rf"{LIBVIRT_HOOKS_DIRECTORY}(network|daemon)(\.d/[^/]+)?")
@@ -88,7 +88,7 @@ class LibvirtNextBoot:
         if need.kind == "usb" and need.name.startswith("at ") and "device" in need.name:
             fix = "identify the USB device by <vendor> and <product>, as shown by lsusb"
             return Trouble("may get a different device number after a reboot", fix, certain=False)
-        if mounting.is_unstable_device_name(need.name) or need.name.startswith("/dev/input/event"):
+        if fstab.is_unstable_device_name(need.name) or need.name.startswith("/dev/input/event"):
             links = "input" if "input" in need.name else "disk"
             fix = f"refer to {need.name} by its link in /dev/{links}/by-id"
             return Trouble("may be a different device after a reboot", fix, certain=False)
@@ -233,9 +233,9 @@ class LibvirtNextBoot:
         for path in dict.fromkeys((need.real, need.name)):
             if re.match(r"/(sys|proc|dev(?!/shm/)|run/(libvirt|current-system))/", path):
                 continue
-            mount = mounting.non_root_mount_containing(mounted, path)
+            mount = fstab.non_root_mount_containing(mounted, path)
             emptied = "/tmp" if path.startswith("/tmp/") else ""  # noqa: S108 - the host's
-            if mount is not None and mounting.is_in_memory(mount) and path != mount.target:
+            if mount is not None and fstab.is_in_memory(mount) and path != mount.target:
                 emptied = mount.target
             if emptied:
                 fix = f"copy {need.name} to a disk on the host, and use the new path in the domain"
@@ -252,14 +252,14 @@ class LibvirtNextBoot:
         """
         target, units = mount.target, value_of(self.boot.units)
         line = next((it for it in value_of(self.boot.fstab) if it.path == target), None)
-        if (line is not None and mounting.is_required_for_boot(line)) or any(
+        if (line is not None and fstab.is_required_for_boot(line)) or any(
             it.fstype == "autofs" and PurePosixPath(target).is_relative_to(it.target)
             for it in value_of(self.boot.mounted)
         ):
             return None
         own = next((it for it in units if it.where == target and it.file), None)
         if (own is not None and own.wanted_by) or (
-            line is not None and mounting.is_mounted_automatically(line)
+            line is not None and fstab.is_mounted_automatically(line)
         ):
             return self._mount_order_trouble(need, mount, own.name if own else "")
         script = find_boot_script_running(value_of(self.boot.boot_commands), units, "mount", target)
@@ -286,5 +286,5 @@ class LibvirtNextBoot:
         fix = self._ordering_fix(f"After={name}") if name else "systemctl daemon-reload"
         # A network mount waits for an address and libvirt does not, so the mount is always late.
         # The mount point itself exists anyway.
-        certain = mounting.is_network_fstype(mount.fstype) and need.real != mount.target
+        certain = fstab.is_network_fstype(mount.fstype) and need.real != mount.target
         return Trouble(f"is on {mount.target}, which libvirt does not wait for", fix, certain)

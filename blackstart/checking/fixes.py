@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from shlex import quote
 
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     COMMENT,
     DAEMON_RELOAD_COMMAND,
     EDITOR_COMMAND,
@@ -16,7 +16,7 @@ from blackstart.model.fixes import (
     append_lines_command,
     split_comment,
 )
-from blackstart.model.located import FileLocation
+from blackstart.model.values.located import FileLocation
 
 __all__ = [
     "DAEMON_RELOAD_COMMAND",

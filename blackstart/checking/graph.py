@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from blackstart.errors import Unproven
-from blackstart.model.boot_graph import BootGraph
-from blackstart.model.cause import first_cause_if_all_known
+from blackstart.model.outages.boot_graph import BootGraph
+from blackstart.model.results.cause import first_cause_if_all_known
 
 
 def require_graph_parts_known(graph: BootGraph, parts: frozenset[str]) -> None:

@@ -6,16 +6,13 @@ from collections.abc import Iterable
 
 from blackstart.checking import value_of
 from blackstart.errors import Unproven
-from blackstart.model.cause import Cause, storage_not_active_cause
-from blackstart.model.guest_stores import find_storage_problem, is_storage_inactive
-from blackstart.model.guest_volumes import (
+from blackstart.model.hypervisors.guest_storage import find_storage_problem, is_storage_inactive
+from blackstart.model.hypervisors.guest_volumes import (
     GuestVolume,
     volid_without_template,
     volumes_opened_at_start,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hypervisors.proxmox_facts import (
     HypervisorFacts,
     ProxmoxFacts,
     ProxmoxGuest,
@@ -23,8 +20,11 @@ from blackstart.model.proxmox_facts import (
     StorageState,
     Volume,
 )
-from blackstart.model.proxmox_rights import grant
-from blackstart.model.restore_points import restorable_backups
+from blackstart.model.hypervisors.proxmox_privileges import grant
+from blackstart.model.hypervisors.restore_points import restorable_backups
+from blackstart.model.results.cause import Cause, storage_not_active_cause
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 
 _SHOWN_TO_AUDITORS = ("iso", "vztmpl", "import")
 

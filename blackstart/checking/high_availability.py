@@ -15,12 +15,12 @@ from blackstart.checking.guests import (
     volumes_needed_to_start,
 )
 from blackstart.errors import Unproven
-from blackstart.model.cluster import Cluster
-from blackstart.model.facts import ProxmoxClusterFacts, SiteFacts
-from blackstart.model.guest_network import nic_bridges
-from blackstart.model.guest_volumes import mapped_devices, parse_property_string
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import ProxmoxFacts, ProxmoxGuest
+from blackstart.model.hypervisors.guest_network import nic_bridges
+from blackstart.model.hypervisors.guest_volumes import mapped_devices, parse_property_string
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxGuest
+from blackstart.model.snapshots.cluster import Cluster
+from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.kinds.proxmox import cluster_from_api, proxmox_cluster_of_node
 from blackstart.observe.clusters.rules import Ruling, can_lose
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from shlex import quote
 
 from blackstart.checking.fixes import append_lines_command, edit_file_command, with_shell_comment
-from blackstart.model.fixes import add_address_stanza_command
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_units import IFUPDOWN_UNIT, NETWORK_MANAGER_UNIT, NETWORKD_UNIT
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.units import IFUPDOWN_UNIT, NETWORK_MANAGER_UNIT, NETWORKD_UNIT
+from blackstart.model.results.fixes import add_address_stanza_command
 
 
 def persist_address_fix(text: str, facts: HostBootFacts) -> str:

@@ -14,7 +14,7 @@ import pytest
 from blackstart.checking import BootFactsByHost, expect, value_of
 from blackstart.errors import Unproven
 from blackstart.linux import databases
-from blackstart.model.cause import needs_root_cause
+from blackstart.model.results.cause import needs_root_cause
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import SCRATCH

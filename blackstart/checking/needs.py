@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.checking import value_of
-from blackstart.model import mounting
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import HostBootFacts
 
 
 def services_using_path_at_boot(path: str, facts: HostBootFacts) -> tuple[str, ...]:
@@ -33,5 +33,5 @@ def _iter_path_users(top: str, facts: HostBootFacts) -> Iterator[str]:
     if any(map(is_in, value_of(facts.proxmox_storage_directories))):
         yield "a Proxmox VE storage"
     for line in value_of(facts.fstab):
-        if mounting.is_mounted_automatically(line) and line.path != top:
+        if fstab.is_mounted_automatically(line) and line.path != top:
             yield from (line.path for spec in line.spec.split(":") if is_in(spec))

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from blackstart.checking import expect, value_of
 from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND, with_shell_comment
 from blackstart.linux.systemd import quote_units
-from blackstart.model import mounting
-from blackstart.model.host_boot import FstabLine, HostBootFacts
-from blackstart.model.host_units import CUSTOM_UNIT_DIRECTORIES, Unit, mount_unit
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import FstabLine, HostBootFacts
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, Unit, mount_unit
 
 MOUNT_UNIT_SUFFIXES = (".mount", ".automount")
 _EVERY_BOOT = (
@@ -61,18 +61,16 @@ def expect_no_ordering_cycle(facts: HostBootFacts, *suffixes: str) -> None:
 
 def _is_mounted_at_boot(line: FstabLine) -> bool:
     by_others = (
-        mounting.is_automount(line)
-        or mounting.units_pulling_in_mount(line)
-        or mounting.is_swap(line)
+        fstab.is_automount(line) or fstab.units_pulling_in_mount(line) or fstab.is_swap(line)
     )
-    return mounting.is_mounted_automatically(line) and not by_others and line.path != "/"
+    return fstab.is_mounted_automatically(line) and not by_others and line.path != "/"
 
 
 def _fstab_orderings(name: str, line: FstabLine) -> Iterator[tuple[str, str]]:
     """Yield the ``(later, earlier)`` unit orderings of an fstab line, even if not yet loaded."""
-    if not mounting.is_optional(line):
+    if not fstab.is_optional(line):
         yield (
-            "remote-fs.target" if mounting.is_in_remote_fs_target(line) else "local-fs.target",
+            "remote-fs.target" if fstab.is_in_remote_fs_target(line) else "local-fs.target",
             name,
         )
     for key, _, value in (option.partition("=") for option in line.options):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from blackstart.checking.fixes import edit_file_command
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 
 _INSTALL = {
     r"\.(el|fc|amzn)\d": "dnf install",

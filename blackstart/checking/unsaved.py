@@ -7,8 +7,8 @@ from shlex import quote
 
 from blackstart.checking.fixes import edit_file_command, with_shell_comment
 from blackstart.checking.packages import save_iptables_rules_fix
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_unsaved import UnsavedPeer, UnsavedRule
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.unsaved import UnsavedPeer, UnsavedRule
 
 _DROP_INS = "/etc/systemd/system/nftables.service.d"
 

@@ -13,10 +13,10 @@ from typing import Literal
 from blackstart.checking import value_of
 from blackstart.checking.docker import BOOT_RESTART_POLICIES, ENGINES
 from blackstart.checking.fixes import add_drop_in_command
-from blackstart.model import mounting
-from blackstart.model.host_boot import HostBootFacts, VolatileUse
-from blackstart.model.host_docker import DockerContainer
-from blackstart.model.host_units import (
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import HostBootFacts, VolatileUse
+from blackstart.model.hosts.docker import DockerContainer
+from blackstart.model.hosts.units import (
     CUSTOM_UNIT_DIRECTORIES,
     Unit,
     expand_unit_specifiers,
@@ -151,7 +151,7 @@ def is_created_at_boot(path: str, unit: Unit, facts: HostBootFacts) -> bool:
         if use.key == "RuntimeDirectory"
         for it in use.paths
     ]
-    mounts = [it.path for it in value_of(facts.fstab) if mounting.is_mounted_automatically(it)]
+    mounts = [it.path for it in value_of(facts.fstab) if fstab.is_mounted_automatically(it)]
     mounts += [it.where for it in value_of(facts.units) if it.where and it.wanted_by]
     scripts = [
         it
@@ -297,10 +297,10 @@ def container_inputs_from_tmpfs(
         item.places.items() if item.restart_policy in BOOT_RESTART_POLICIES else ()
     ):
         path = re.sub("^/var/run(?=/|$)", "/run", source)
-        mount = mounting.non_root_mount_containing(value_of(facts.mounted), path)
+        mount = fstab.non_root_mount_containing(value_of(facts.mounted), path)
         emptied = any(_is_within(path, root) for root in VOLATILE_DIRECTORIES)
         if mount is not None and mount.target not in VOLATILE_DIRECTORIES:
-            emptied = mounting.is_in_memory(mount) and not path.startswith(("/sys/", "/var/log"))
+            emptied = fstab.is_in_memory(mount) and not path.startswith(("/sys/", "/var/log"))
         if not emptied or path in VOLATILE_DIRECTORIES or _SYSTEM_PATHS.match(path):
             continue
         device = path.startswith("/dev") and not path.startswith(VOLATILE_DIRECTORIES)

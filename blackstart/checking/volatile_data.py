@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from blackstart.checking import value_of
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_units import CUSTOM_UNIT_DIRECTORIES, Unit
-from blackstart.model.host_unsaved import VolatileDirectory
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, Unit
+from blackstart.model.hosts.unsaved import VolatileDirectory
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.model import Directory
 from blackstart.observe.hoststate.subjects.directories import LEAST_FILES

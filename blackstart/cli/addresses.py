@@ -12,8 +12,8 @@ from blackstart.cli.options import INVENTORY, JSON_AS_WELL
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.model.address_findings import evaluate_address_book
-from blackstart.model.address_rows import address_book
+from blackstart.model.network.address_findings import evaluate_address_book
+from blackstart.model.network.address_rows import address_book
 from blackstart.reports.addresses import WIDE, address_book_as_json, print_address_book
 from blackstart.ui.output import console, write_atomically
 

@@ -36,12 +36,12 @@ from blackstart.errors import (
     UsageError,
 )
 from blackstart.loader.inventory import load, parse
-from blackstart.model.guest_address import reserved_by_mac
-from blackstart.model.inventory import SshAccess
-from blackstart.model.parts import fingerprint as plain
-from blackstart.model.saved_text import encoding_of
-from blackstart.model.survey import Survey
-from blackstart.model.text import count
+from blackstart.model.hypervisors.guest_address import reserved_by_mac
+from blackstart.model.hypervisors.proxmox_survey import Survey
+from blackstart.model.site.inventory import SshAccess
+from blackstart.model.site.sections import fingerprint as plain
+from blackstart.model.values.encodings import encoding_of
+from blackstart.model.values.text import count
 from blackstart.observe.collect.here import local_interface_to
 from blackstart.observe.discover.compare import Entries, find_missing_entries, render_comparison
 from blackstart.observe.discover.document import (

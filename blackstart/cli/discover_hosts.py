@@ -45,12 +45,12 @@ from blackstart.errors import (
 )
 from blackstart.loader.ansible import MOST_HOSTS, read_ansible
 from blackstart.loader.inventory import parse
-from blackstart.model.families import family
-from blackstart.model.host_survey import Domains, HostSurvey
-from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.ssh_access import ssh_command
-from blackstart.model.survey import Survey
+from blackstart.model.hosts.survey import Domains, HostSurvey
+from blackstart.model.hypervisors.proxmox_survey import Survey
+from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.ssh_access import ssh_command
+from blackstart.model.values.ip_addresses import family
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.here import describe_local_machine
 from blackstart.observe.collect.host.survey import survey_host
 from blackstart.observe.collect.name_round import PAUSE_S

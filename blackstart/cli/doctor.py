@@ -13,7 +13,7 @@ from blackstart.cli.options import INVENTORY, JSON_AS_WELL
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import contact
 from blackstart.loader.inventory import load
-from blackstart.model.reach import verdict_of
+from blackstart.model.results.reachability import verdict_of
 from blackstart.observe.doctor.report import print_results, to_json_data
 from blackstart.observe.doctor.rounds import check_all_endpoints
 from blackstart.runtime.shipped import short_path

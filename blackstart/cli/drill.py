@@ -19,9 +19,9 @@ from blackstart.cli.site import announce_site, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.consent_hint import SUGGESTED_TERM
-from blackstart.model.fault_table import kind_of
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.table import kind_of
+from blackstart.model.site.consent_hint import SUGGESTED_TERM
+from blackstart.model.site.inventory import Inventory
 from blackstart.plugin.settings import read_settings
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import truncate_lines

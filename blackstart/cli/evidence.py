@@ -10,7 +10,7 @@ import click
 from blackstart.cli.options import drills_option
 from blackstart.drills.safety.place import user_at_host
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.site_kind import TWIN_LIMITS
+from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.evidence.pack import (

@@ -15,8 +15,8 @@ from rich.text import Text
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.finding import SERVICE_ANSWERS
-from blackstart.model.printable import printable
+from blackstart.model.results.finding import SERVICE_ANSWERS
+from blackstart.model.values.printable import printable
 from blackstart.reports.findings.book import (
     Book,
     closed_by_owner,

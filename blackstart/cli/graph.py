@@ -15,11 +15,11 @@ from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.model.act import COLD_START
-from blackstart.model.applicability import not_applicable_reasons
-from blackstart.model.finding import valid_acceptances
-from blackstart.model.inventory import Inventory
-from blackstart.model.races import RACES
+from blackstart.model.hosts.races import RACES
+from blackstart.model.outages.operation import COLD_START
+from blackstart.model.results.applicability import not_applicable_reasons
+from blackstart.model.results.finding import valid_acceptances
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.startup.survey import survey_orderings, survey_states
 from blackstart.predict.forecast.boot_inputs import boot_inputs_of
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots

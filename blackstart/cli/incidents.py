@@ -19,7 +19,7 @@ from blackstart.drills.safety.lease import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.replay import report as told
 from blackstart.practice.replay.bench import RackBench
 from blackstart.practice.replay.judging import Outcome, evaluate_replay

@@ -14,7 +14,7 @@ from blackstart.cli.options import JSON_PRINTED
 from blackstart.errors import InventoryError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.schema import json_schema
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import (
     SITE_SETTING,
     SITE_VARIABLE,

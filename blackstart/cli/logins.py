@@ -16,8 +16,8 @@ from blackstart.drivers.ssh import config, known_hosts
 from blackstart.drivers.ssh.config import HostConfig
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import UsageError
-from blackstart.model.families import family
-from blackstart.model.ssh_access import JumpHost, SshAccess, SshLogin
+from blackstart.model.site.ssh_access import JumpHost, SshAccess, SshLogin
+from blackstart.model.values.ip_addresses import family
 from blackstart.secrets import resolve, resolve_path
 
 DEFAULT_KNOWN = SshLogin().known_hosts

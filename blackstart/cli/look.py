@@ -15,8 +15,8 @@ from blackstart.drivers.hypervisors import OVER_SSH, ssh_driver_of
 from blackstart.drivers.sections import run
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.document import did_you_mean
-from blackstart.model.subjects import hosts_with_ssh_login
+from blackstart.model.outages.subjects import hosts_with_ssh_login
+from blackstart.model.site.document import did_you_mean
 from blackstart.observe.collect.host.boot import SECTIONS
 from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.pace import paced

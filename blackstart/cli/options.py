@@ -16,7 +16,7 @@ from blackstart.runtime.invocation import DEFAULTS, repeating_options
 from blackstart.runtime.shipped import resolve_shipped
 
 if TYPE_CHECKING:
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 _SHOWN_DEFAULTS = {

@@ -13,9 +13,9 @@ from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.looking import HOSTS, READINESS, require_snapshots
 from blackstart.predict.power import page
 from blackstart.predict.power import report as text

@@ -21,8 +21,8 @@ from blackstart.drills.safety.lease import lease_directory
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.text import count
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.text import count
 from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.invocation import blackstart_command

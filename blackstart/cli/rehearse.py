@@ -46,12 +46,12 @@ from blackstart.copies.rehearsal.report import (
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.boot_graph import BootGraph
-from blackstart.model.document import did_you_mean
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+from blackstart.model.outages.boot_graph import BootGraph
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.site.document import did_you_mean
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.boot_inputs import boot_inputs_and_readiness
 from blackstart.predict.forecast.collect import calculate_expectation
 from blackstart.predict.forecast.expectation import Expectation

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from blackstart.loader.site_directory import find_site_directories
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.allure import render
 from blackstart.reports.history.record import history
 from blackstart.reports.history.status import Status

@@ -17,7 +17,7 @@ from blackstart.cli.options import NAMED_INVENTORY
 from blackstart.cli.site import enter_site_directories
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.quantities import parse_duration
+from blackstart.model.values.durations import parse_duration
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.signals import run_forwarding_signals
 from blackstart.verify.automation import systemd
@@ -240,7 +240,7 @@ def remove(name: str) -> None:
 )
 def run(name: str, timed: bool) -> None:
     """Run a schedule's drill now, attended. The exit code is that of the drill."""
-    from blackstart.model.verdict import Verdict
+    from blackstart.model.results.verdict import Verdict
     from blackstart.verify.automation import notify
     from blackstart.verify.automation.message import compose_message
 

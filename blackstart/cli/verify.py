@@ -26,11 +26,19 @@ from blackstart.cli.verify_reboot import await_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.act import ACTS, CHANGE, COLD_START, REBOOT, UPGRADE, Act, parse_act
-from blackstart.model.finding import (
+from blackstart.model.outages.operation import (
+    ACTS,
+    CHANGE,
+    COLD_START,
+    REBOOT,
+    UPGRADE,
+    Act,
+    parse_act,
+)
+from blackstart.model.results.finding import (
     Finding,
 )
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports import verify as result
 from blackstart.reports.drill.terminal import label_style
 from blackstart.runtime.directories import VERIFIED, site_path

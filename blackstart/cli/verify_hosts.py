@@ -10,12 +10,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.model.act import REBOOT, UPGRADE
-from blackstart.model.cause import Cause, no_systemd_cause
-from blackstart.model.families import bracket_ipv6
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import REBOOT, UPGRADE
+from blackstart.model.results.cause import Cause, no_systemd_cause
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.observe.discover.hosts import HostFound
 from blackstart.runtime.invocation import program_command
 from blackstart.verify.verification.named import Named

@@ -12,9 +12,9 @@ from blackstart.cli.verify_hosts import NoHostResponds
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import in_background
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.act import REBOOT, parse_act
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory, Node
+from blackstart.model.outages.operation import REBOOT, parse_act
+from blackstart.model.results.finding import Finding
+from blackstart.model.site.inventory import Inventory, Node
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.hoststate.waiting import boot_budget_s
 from blackstart.runtime.directories import DRILLS

@@ -6,8 +6,8 @@ from collections.abc import Callable, Collection
 
 from blackstart.cli.twins.options import TwinOptions, take_twin_options, twin_options
 from blackstart.errors import UsageError
-from blackstart.model.act import Act
-from blackstart.model.inventory import Inventory
+from blackstart.model.outages.operation import Act
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verify.verification.request import Twins
 

@@ -20,10 +20,10 @@ from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.site_directory import find_site_directories
 from blackstart.loader.stored import DamagedFile
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login
-from blackstart.model.text import count
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.text import count
 from blackstart.runtime.directories import site_path, using_directories
 from blackstart.runtime.invocation import blackstart_command, module_command
 from blackstart.runtime.signals import (

@@ -18,9 +18,9 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
-from blackstart.model.inventory import Inventory
-from blackstart.model.ssh_access import SshAccess, SshLogin
-from blackstart.model.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
+from blackstart.model.outages.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import SshAccess, SshLogin
 from blackstart.pace import paced
 from blackstart.runtime.redaction import register_secret
 from blackstart.secrets import resolve, resolve_path

@@ -12,7 +12,7 @@ from blackstart.runtime.invocation import module_command
 from blackstart.runtime.location import HERE, Location
 
 if TYPE_CHECKING:
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
 
 MAIN_RACK = "pve"
 """The topology of the default rack."""

@@ -43,11 +43,11 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError
-from blackstart.model.census import Census, with_census_additions, with_hypervisors
-from blackstart.model.families import endpoint_parts
-from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.placement import with_placement
-from blackstart.model.subjects import hosts_with_ssh_login
+from blackstart.model.outages.subjects import hosts_with_ssh_login
+from blackstart.model.site.census import Census, with_census_additions, with_hypervisors
+from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.placement import with_placement
+from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.clusters.read import ViewReader
 from blackstart.observe.collect.census import take_census
 from blackstart.observe.collect.circumstances import HostCircumstances

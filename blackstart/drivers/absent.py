@@ -5,10 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.errors import Rejected
-from blackstart.model.circumstances import HighAvailability, Memory, RunningTask, Store, Vitals
-from blackstart.model.facts import GuestFacts, Observed, unknown_record
-from blackstart.model.inventory import Guest
-from blackstart.model.proxmox_facts import ClusterVotes
+from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
+from blackstart.model.site.inventory import Guest
+from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
+from blackstart.model.snapshots.precondition_facts import (
+    HighAvailability,
+    Memory,
+    RunningTask,
+    Store,
+    Vitals,
+)
 
 WHY = "the inventory declares no hypervisor API (`proxmox:` and `api: proxmox` of a node)"
 SOURCE = "inventory"

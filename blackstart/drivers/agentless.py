@@ -14,13 +14,13 @@ from blackstart.drivers.base import CommandRunner, GuestControl
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import run, shell_section
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.census import NO_ADDRESS
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import NEIGHBOURS, GuestFacts
-from blackstart.model.guest_address import is_agent_disabled
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.inventory import Guest, Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.hypervisors.guest_address import is_agent_disabled
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.site.census import NO_ADDRESS
+from blackstart.model.site.inventory import Guest, Inventory
+from blackstart.model.snapshots.facts import NEIGHBOURS, GuestFacts
+from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 WORKERS = 6

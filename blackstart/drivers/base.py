@@ -15,13 +15,26 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from blackstart.drivers.reachability import Reachability
-from blackstart.model.open_writes import HostWrites, ServerQuery
-from blackstart.model.proxmox_facts import ClusterVotes
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
+from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
+from blackstart.model.site.site_kind import SiteKind
 
 if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
-    from blackstart.model.census import Census
-    from blackstart.model.circumstances import (
+    from blackstart.model.faults.deadman import DeadMan
+    from blackstart.model.faults.practice_ups import Course, Order
+    from blackstart.model.faults.undo import Undo
+    from blackstart.model.hosts.boot import HostBootFacts
+    from blackstart.model.hypervisors.proxmox_facts import Volume
+    from blackstart.model.hypervisors.restore_points import ArchivedConfig
+    from blackstart.model.network.dhcp_facts import LeaseTrial
+    from blackstart.model.network.maas_facts import MaasFacts
+    from blackstart.model.outages.samples import Series
+    from blackstart.model.site.census import Census
+    from blackstart.model.site.inventory import Inventory
+    from blackstart.model.snapshots.cluster import Cluster, View
+    from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Mount, SiteFacts
+    from blackstart.model.snapshots.k3s_facts import K3sNode
+    from blackstart.model.snapshots.precondition_facts import (
         Here,
         HighAvailability,
         Memory,
@@ -32,21 +45,8 @@ if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
         Vitals,
         Work,
     )
-    from blackstart.model.cluster import Cluster, View
-    from blackstart.model.deadman import DeadMan
-    from blackstart.model.dhcp_facts import LeaseTrial
-    from blackstart.model.facts import CertificateFacts, GuestFacts, Mount, SiteFacts
-    from blackstart.model.host_boot import HostBootFacts
-    from blackstart.model.inventory import Inventory
-    from blackstart.model.k3s_facts import K3sNode
-    from blackstart.model.maas_facts import MaasFacts
-    from blackstart.model.observed import Observed
-    from blackstart.model.practice_ups import Course, Order
-    from blackstart.model.proxmox_facts import Volume
-    from blackstart.model.readiness import HypervisorAndBmcFacts
-    from blackstart.model.restore_points import ArchivedConfig
-    from blackstart.model.samples import Series
-    from blackstart.model.undo import Undo
+    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+    from blackstart.model.values.observed import Observed
 
 # --- Backups
 

@@ -15,7 +15,7 @@ from concurrent.futures import Future
 from typing import Any, TypeVar
 
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.values.observed import Observed, unknown_fact
 
 K = TypeVar("K")
 V = TypeVar("V")

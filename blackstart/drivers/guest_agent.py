@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from blackstart.model.families import canonical_address
+from blackstart.model.values.ip_addresses import canonical_address
 
 # Interfaces of container engines and overlay networks, which do not carry the guest's address.
 _INNER = re.compile(r"^(lo$|docker|br-[0-9a-f]{12}$|veth|cni|flannel|cali|kube|virbr|lxc|podman)")

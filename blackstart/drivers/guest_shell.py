@@ -16,10 +16,14 @@ from pathlib import Path
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.bounded import KILL_AFTER_S
 from blackstart.errors import DriverError, Rejected, TimedOut
-from blackstart.model.guest_ids import guest_id_and_tool, hypervisor_of, proxmox_cluster_members
-from blackstart.model.guest_tools import GuestId
-from blackstart.model.incus_guests import INCUS_CLI, MAY_ASK, split_id
-from blackstart.model.inventory import Inventory
+from blackstart.model.hypervisors.guest_ids import (
+    guest_id_and_tool,
+    hypervisor_of,
+    proxmox_cluster_members,
+)
+from blackstart.model.hypervisors.guest_tools import GuestId
+from blackstart.model.hypervisors.incus_guests import INCUS_CLI, MAY_ASK, split_id
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced_seconds
 
 HOST_S = paced_seconds(15)

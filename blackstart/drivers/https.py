@@ -29,7 +29,7 @@ from requests.adapters import HTTPAdapter
 from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.known_addresses import open_connection
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Untrusted, UsageError
-from blackstart.model.parts import format_fingerprint
+from blackstart.model.site.sections import format_fingerprint
 
 # urllib3.util.ssl_.assert_fingerprint
 _FINGERPRINT_MISMATCH = re.compile(r'^Fingerprints did not match\. .* got "([0-9a-f]{64})"$')

@@ -21,12 +21,12 @@ from blackstart.drivers.base import (
 from blackstart.drivers.reach import Question
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.guest_ids import nodes_with_api
-from blackstart.model.guest_tools import Api
-from blackstart.model.host_survey import Domains
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.hosts.survey import Domains
+from blackstart.model.hypervisors.guest_ids import nodes_with_api
+from blackstart.model.hypervisors.guest_tools import Api
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 
 F_co = TypeVar("F_co", bound=Record, covariant=True)
 DISCOVERY_PATIENCE = 5

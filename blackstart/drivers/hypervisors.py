@@ -13,12 +13,12 @@ from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
 from blackstart.errors import DriverError
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, unknown_record
-from blackstart.model.guest_ids import guests_on_hypervisor, hypervisor_of
-from blackstart.model.guest_tools import WITHOUT_API, Api
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
+from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, hypervisor_of
+from blackstart.model.hypervisors.guest_tools import WITHOUT_API, Api
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts, unknown_record
+from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 
 DRIVERS: Mapping[Api, HypervisorDriver] = {

@@ -19,9 +19,9 @@ from pydantic import BaseModel, Field, ValidationError
 from blackstart.drivers.bounded import combine_errors
 from blackstart.drivers.https import Bounds, HttpResponse, JsonApi, Trust, validate_header_secret
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.cause import Cause, first_cause_if_all_known
-from blackstart.model.families import bracket_ipv6
-from blackstart.model.k3s_facts import K3sNode
+from blackstart.model.results.cause import Cause, first_cause_if_all_known
+from blackstart.model.snapshots.k3s_facts import K3sNode
+from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 

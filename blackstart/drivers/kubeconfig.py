@@ -20,7 +20,7 @@ from ruamel.yaml.error import YAMLError
 from urllib3.util.ssl_ import create_urllib3_context
 
 from blackstart.errors import UsageError
-from blackstart.model.saved_text import decode, find_markdown_fences, find_stray_characters
+from blackstart.model.values.encodings import decode, find_markdown_fences, find_stray_characters
 from blackstart.runtime.redaction import register_secret
 
 MAX_BYTES = 1 << 20

@@ -16,8 +16,8 @@ import dns.reversename
 
 from blackstart.drivers.base import AddressKind, Tunnel
 from blackstart.errors import DriverError
-from blackstart.model.facts import Observed
-from blackstart.model.families import canonical_address
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(2.0)

@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from blackstart.drivers.redfish import RedfishPower
 from blackstart.errors import Rejected
-from blackstart.model.practice_ups import PATH, Course, Order
+from blackstart.model.faults.practice_ups import PATH, Course, Order
 
 
 @dataclass(frozen=True, slots=True)

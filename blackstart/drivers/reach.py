@@ -7,7 +7,7 @@ from collections.abc import Callable
 from blackstart.drivers.https import NoTls
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import DriverError, TimedOut, Unreachable, Untrusted
-from blackstart.model.reach import Reach, State
+from blackstart.model.results.reachability import Reach, State
 
 Question = Callable[[], tuple[Reach, ...]]
 

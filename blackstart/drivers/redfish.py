@@ -19,8 +19,8 @@ from urllib.parse import urljoin, urlsplit
 from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.https import Bounds, HttpResponse, JsonApi, Trust
 from blackstart.errors import NotOffered, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.model.cause import Cause
-from blackstart.model.document import section
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.document import section
 from blackstart.pace import paced
 
 CONNECT_S = paced(5.0)

@@ -21,8 +21,8 @@ from typing import Any, Literal
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected, TimedOut
-from blackstart.model.cause import Cause, timeout_cause
-from blackstart.model.observed import Observed
+from blackstart.model.results.cause import Cause, timeout_cause
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced_seconds
 from blackstart.runtime.redaction import mask_output
 

@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives import hashes
 from blackstart.drivers.base import Tunnel
 from blackstart.drivers.https import VERIFY_FAILED, allow_private_cas, root_cause, trust_store
 from blackstart.errors import DriverError, UsageError
-from blackstart.model.facts import CertificateFacts, Observed
-from blackstart.model.parts import format_fingerprint
+from blackstart.model.site.sections import format_fingerprint
+from blackstart.model.snapshots.facts import CertificateFacts, Observed
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(5.0)

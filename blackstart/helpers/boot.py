@@ -16,14 +16,15 @@ from blackstart.checking.volatile import (
     paths_missing_at_boot,
 )
 from blackstart.checking.volatile_data import directories_lost_at_boot
-from blackstart.model.host_acts import (
+from blackstart.model.hosts.boot_commands import (
     commands_run_at_boot,
     find_boot_script_running,
     find_script_with_computed_argument,
     is_unit_started_by_boot_script,
     unreadable_crontab_cause,
 )
-from blackstart.model.host_units import (
+from blackstart.model.hosts.next_kernel import next_kernel
+from blackstart.model.hosts.units import (
     COMPETING_UNITS_BY_PORT,
     CUSTOM_UNIT_DIRECTORIES,
     ESSENTIAL_UNITS,
@@ -48,7 +49,6 @@ from blackstart.model.host_units import (
     services_awaited_by_network_online,
     units_ordered_before,
 )
-from blackstart.model.next_kernel import next_kernel
 from blackstart.predict.graph.cycles import BootDependencyCycle, find_boot_dependency_cycles
 from blackstart.predict.graph.failures import shared_failure_domains
 

@@ -19,15 +19,15 @@ from blackstart.checking.high_availability import (
     unshared_mount_points,
     would_migrate_guests_at_shutdown,
 )
-from blackstart.model.circumstances import restart_after_ha_error_command
-from blackstart.model.high_availability import (
+from blackstart.model.hypervisors.high_availability import (
     active_ha_guests,
     guests_failing_over,
     place_guests_by_memory,
     replica_failover_harm_and_fix,
     why_survivors_would_not_fence,
 )
-from blackstart.model.redundancy import declared_guest_clusters, service_by_critical_guest
+from blackstart.model.site.redundancy import declared_guest_clusters, service_by_critical_guest
+from blackstart.model.snapshots.precondition_facts import restart_after_ha_error_command
 from blackstart.observe.clusters.kinds.proxmox import proxmox_cluster_of_node
 from blackstart.observe.clusters.rules import (
     MemberLossOutcome,

@@ -18,14 +18,14 @@ from blackstart.checking.packages import (
     save_iptables_rules_fix,
 )
 from blackstart.linux.systemd import quote_units
-from blackstart.model.cause import (
+from blackstart.model.hosts.services import NEEDS_ROOT_REASON
+from blackstart.model.results.cause import (
     first_cause_if_all_known,
     needs_root_cause,
     offline_node_cause,
     storage_not_active_cause,
 )
-from blackstart.model.host_services import NEEDS_ROOT_REASON
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.upgrades.pending import abbreviate_names
 from blackstart.runtime.invocation import blackstart_command
 

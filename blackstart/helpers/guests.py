@@ -18,8 +18,7 @@ from blackstart.checking.guests import (
     token_privileges,
     volumes_needed_to_start,
 )
-from blackstart.model.census import is_undeclared, without_undeclared_guests
-from blackstart.model.guest_ids import (
+from blackstart.model.hypervisors.guest_ids import (
     find_declared_guest,
     guest_id_and_tool,
     has_queryable_hypervisor,
@@ -27,9 +26,9 @@ from blackstart.model.guest_ids import (
     libvirt_connection_of,
     proxmox_cluster_members,
 )
-from blackstart.model.guest_network import nic_bridges
-from blackstart.model.guest_stores import storage_problem_fix
-from blackstart.model.guest_volumes import (
+from blackstart.model.hypervisors.guest_network import nic_bridges
+from blackstart.model.hypervisors.guest_storage import storage_problem_fix
+from blackstart.model.hypervisors.guest_volumes import (
     GuestVolume,
     device_rules_with_dynamic_major,
     first_bootable_device,
@@ -42,22 +41,23 @@ from blackstart.model.guest_volumes import (
     vm_disk_keys,
     volumes_opened_at_start,
 )
-from blackstart.model.hypervisor import safe_domain_name_or_uuid
-from blackstart.model.incus_guests import (
+from blackstart.model.hypervisors.hypervisor import safe_domain_name_or_uuid
+from blackstart.model.hypervisors.incus_guests import (
     INCUS_AUTOSTART_KEY,
     INCUS_DAEMON_UNIT,
     INCUS_DEFAULT_PROJECT,
     INCUS_SOCKET_UNIT,
     INCUS_STARTUP_UNIT,
 )
-from blackstart.model.placement import declared_node
-from blackstart.model.proxmox_facts import VOTING_QDEVICE_STATES
-from blackstart.model.restore_points import (
+from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES
+from blackstart.model.hypervisors.restore_points import (
     backup_damage,
     is_backup_possibly_running,
     is_backup_unfinished,
     restorable_backups,
 )
+from blackstart.model.site.census import is_undeclared, without_undeclared_guests
+from blackstart.model.site.placement import declared_node
 
 __all__ = [
     "INCUS_AUTOSTART_KEY",

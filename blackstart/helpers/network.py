@@ -12,13 +12,18 @@ from blackstart.checking.unsaved import (
     save_firewall_rules_fixes,
     save_wireguard_peer_fix,
 )
-from blackstart.model.address_map import address_map, parse_ip_address
-from blackstart.model.address_rows import guest_address_book_row
-from blackstart.model.families import canonical_address
-from blackstart.model.maas_names import is_generated_by_maas, is_in_maas_zone, maas_dns_answers
-from blackstart.model.subjects import hosts_with_ssh_login
-from blackstart.model.virtual_addresses import virtual_addresses_of
-from blackstart.model.vlans import (
+from blackstart.model.network.address_lookup import (
+    cluster_address_owners,
+    possible_addresses_of_name,
+)
+from blackstart.model.network.address_map import address_map, parse_ip_address
+from blackstart.model.network.address_rows import guest_address_book_row
+from blackstart.model.network.maas_names import (
+    is_generated_by_maas,
+    is_in_maas_zone,
+    maas_dns_answers,
+)
+from blackstart.model.network.vlans import (
     DEFAULT_VLAN,
     format_libvirt_vlan_xml,
     format_vlan_ranges,
@@ -26,10 +31,9 @@ from blackstart.model.vlans import (
     vlan_differences,
     vlans_lost_at_restart,
 )
-from blackstart.model.whereabouts import (
-    cluster_address_owners,
-    possible_addresses_of_name,
-)
+from blackstart.model.outages.subjects import hosts_with_ssh_login
+from blackstart.model.site.virtual_addresses import virtual_addresses_of
+from blackstart.model.values.ip_addresses import canonical_address
 
 __all__ = [
     "DEFAULT_VLAN",

@@ -1,7 +1,6 @@
 """Public helpers for fstab, mounts, devices and NAS hosts."""
 
-from blackstart.model.closed import is_nas_without_login, node_names_and_address
-from blackstart.model.mounting import (
+from blackstart.model.hosts.fstab import (
     FSTAB_SYSTEMD_TARGETS,
     follow_bind_mount,
     fstab_devices,
@@ -36,6 +35,7 @@ from blackstart.model.mounting import (
     units_pulling_in_mount,
     visible_mount_at,
 )
+from blackstart.model.site.without_ssh import is_nas_without_login, node_names_and_address
 from blackstart.predict.graph.spec import mount_server
 
 __all__ = [

@@ -1,6 +1,6 @@
 """Public helpers for pending upgrades and package versions."""
 
-from blackstart.model.versions import (
+from blackstart.model.values.versions import (
     is_version_at_least,
     version_series,
     version_sort_key,

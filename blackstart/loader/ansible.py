@@ -17,8 +17,8 @@ from string import ascii_letters
 from blackstart.errors import DocumentError
 from blackstart.loader.document import NotReadable, YamlDocument, read_yaml
 from blackstart.loader.file import format_problems, read_text_file
-from blackstart.model.families import family
-from blackstart.model.saved_text import find_markdown_fences, find_stray_characters
+from blackstart.model.values.encodings import find_markdown_fences, find_stray_characters
+from blackstart.model.values.ip_addresses import family
 
 MOST_HOSTS = 256
 MOST_GROUPS = 1000

@@ -13,8 +13,8 @@ from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 
 from blackstart.errors import InventoryError
-from blackstart.model.document import entries, section
-from blackstart.model.fault_table import UNKNOWN, add, faults
+from blackstart.model.faults.table import UNKNOWN, add, faults
+from blackstart.model.site.document import entries, section
 from blackstart.runtime.shipped import PACKAGE
 
 GROUP = "blackstart.faults"

@@ -27,8 +27,8 @@ from ruamel.yaml.parser import Parser
 from ruamel.yaml.reader import ReaderError
 from ruamel.yaml.scanner import Scanner
 
-from blackstart.model.document import Path
-from blackstart.model.saved_text import (
+from blackstart.model.site.document import Path
+from blackstart.model.values.encodings import (
     INVISIBLE,
     ODD_SPACE,
     STRAY,

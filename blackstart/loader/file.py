@@ -12,8 +12,8 @@ from pydantic import BaseModel, ValidationError
 
 from blackstart.loader.document import LineProblem, NotReadable, YamlDocument
 from blackstart.loader.messages import describe_validation_error
-from blackstart.model.document import Problem
-from blackstart.model.saved_text import decode, encoding_of
+from blackstart.model.site.document import Problem
+from blackstart.model.values.encodings import decode, encoding_of
 
 MAX_BYTES = 1 << 18
 """The size limit of a file. It rejects a device or a log that was passed by mistake."""

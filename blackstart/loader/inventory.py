@@ -18,9 +18,9 @@ from blackstart.loader.file import (
     validate_document,
     with_line_numbers,
 )
-from blackstart.model import consents, contradictions, power_switch, references, tolerances
-from blackstart.model.document import Problem
-from blackstart.model.inventory import Inventory
+from blackstart.model.site import consents, contradictions, power_switch, references, tolerances
+from blackstart.model.site.document import Problem
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.shipped import example_inventory_path
 
 _TOO_LARGE = (

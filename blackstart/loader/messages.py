@@ -12,9 +12,9 @@ from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
 from blackstart.loader.document import format_value_for_error
-from blackstart.model.document import Path, did_you_mean
-from blackstart.model.inventory import Inventory
-from blackstart.model.parts import NoAddress
+from blackstart.model.site.document import Path, did_you_mean
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.sections import NoAddress
 
 
 def describe_validation_error(

@@ -10,9 +10,9 @@ from functools import cache
 from itertools import pairwise
 from typing import Any, get_args
 
-from blackstart.model.inventory import HOST_KEYS, Inventory
-from blackstart.model.parts import Part
-from blackstart.model.quantities import PATTERN
+from blackstart.model.site.inventory import HOST_KEYS, Inventory
+from blackstart.model.site.sections import Part
+from blackstart.model.values.durations import PATTERN
 
 _UNITS = {86400: "d", 3600: "h", 60: "m", 1: "s"}
 

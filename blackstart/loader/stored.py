@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from blackstart.errors import UsageError
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 R = TypeVar("R", bound=Record)
 

@@ -25,8 +25,8 @@ import pytest
 
 from blackstart._compat import modules as old_paths
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.model.cause import Cause
-from blackstart.model.printable import printable
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.printable import printable
 from blackstart.pace import SLOWNESS
 from blackstart.plugin import settings, suites, twin
 from blackstart.plugin.census import (
@@ -94,7 +94,7 @@ from blackstart.ui.streams import filter_streams
 if TYPE_CHECKING:
     from blackstart.drills.engine import Drill
     from blackstart.drivers.base import Site
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
     from blackstart.plugin.service_source import ServiceSource
     from blackstart.plugin.twin_session import TwinSession
 
@@ -284,7 +284,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             # Imported here, because pytest would treat this name as a hook at module level.
             from blackstart.connect.locate import location_of
             from blackstart.loader.inventory import load
-            from blackstart.model.pacing import scale_for_slow_hosts
+            from blackstart.model.site.pacing import scale_for_slow_hosts
             from blackstart.runtime.invocation import pytest_command
             from blackstart.runtime.location import HERE
             from blackstart.runtime.permissions import private_umask

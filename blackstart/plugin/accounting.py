@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Unproven
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.plugin.own import PREFIX, shipped_directories_to_add
 from blackstart.plugin.targets import NothingDeclared
 from blackstart.plugin.together import (

@@ -21,9 +21,9 @@ from blackstart.plugin.pytest_private import fixture_definitions
 if TYPE_CHECKING:
     from blackstart.connect.wiring import Purpose
     from blackstart.drivers.base import Site
-    from blackstart.model.census import Census
-    from blackstart.model.cluster import Cluster, View
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.census import Census
+    from blackstart.model.site.inventory import Inventory
+    from blackstart.model.snapshots.cluster import Cluster, View
 
 SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
 """The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
@@ -159,7 +159,7 @@ def overrides_site_fixtures(metafunc: pytest.Metafunc) -> bool:
 
 
 def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
-    from blackstart.model.census import with_census_additions
+    from blackstart.model.site.census import with_census_additions
 
     site = None
     if engine := config.getoption("engine"):

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 
 from blackstart.errors import BlackstartError, Found, Unproven
-from blackstart.model.act import REBOOT, Act
-from blackstart.model.applicability import nas_without_login_reason, not_applicable_reasons
-from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, valid_acceptances
-from blackstart.model.impact import scope_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.printable import printable
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.impact import scope_of
+from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.results.applicability import nas_without_login_reason, not_applicable_reasons
+from blackstart.model.results.finding import FINDINGS, Breaks, Finding, Severity, valid_acceptances
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.printable import printable
 from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_results
 from blackstart.plugin.targets import TARGETS
 from blackstart.plugin.together import AROUND_CALL

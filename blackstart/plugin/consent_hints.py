@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from blackstart.model.fault_parameters import Value
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.faults.parameters import Value
+    from blackstart.model.site.inventory import Inventory
 
 _WANTED: pytest.StashKey[list[tuple[str, str, str, Mapping[str, Value]]]] = pytest.StashKey()
 
@@ -26,8 +26,8 @@ def consent_hints(
     config: pytest.Config, inventory: Inventory, selected: Iterable[str]
 ) -> Iterator[str]:
     """Yield the line to paste for each host whose consent the selected tests lack."""
-    from blackstart.model.consent_hint import consent_hint
-    from blackstart.model.fault_parameters import strongest
+    from blackstart.model.faults.parameters import strongest
+    from blackstart.model.site.consent_hint import consent_hint
 
     functions = set(map(_function_of, selected))
     by_host: dict[str, dict[str, dict[str, Value]]] = {}

@@ -13,7 +13,7 @@ from typing import IO, TYPE_CHECKING
 
 import pytest
 
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.plugin.targets import lacks_target
 from blackstart.ui.heartbeat import Heartbeat
 from blackstart.ui.streams import can_redraw

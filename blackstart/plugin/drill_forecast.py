@@ -17,8 +17,8 @@ from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.looking import HOSTS, READINESS, require_snapshots
 from blackstart.pace import paced
 from blackstart.predict.forecast.collect import Boots, calculate_expectation, read_boots

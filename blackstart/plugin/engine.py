@@ -19,14 +19,14 @@ from distributed import CancelledError, Client, Future, KilledWorker, get_worker
 
 from blackstart.connect.wiring import connect
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
-from blackstart.model.cause import Cause
-from blackstart.model.census import Census
-from blackstart.model.circumstances import Activity
-from blackstart.model.cluster import View
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_record
-from blackstart.model.subjects import host_batch_count, hosts_with_ssh_login
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.outages.subjects import host_batch_count, hosts_with_ssh_login
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.census import Census
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.precondition_facts import Activity
+from blackstart.model.values.observed import unknown_record
 from blackstart.observe.clusters.read import ViewReader, longest_read_s
 from blackstart.observe.collect.activity import BATCH_TIMEOUT_S, read_activity
 from blackstart.observe.collect.host.boot import HostBoots

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import describe_error
-from blackstart.model.act import parse_act
-from blackstart.model.applicability import not_applicable_reasons
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.applicability import not_applicable_reasons
 from blackstart.plugin.verify import report_step
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
 from blackstart.predict.forecast.expectation import Expectation

@@ -19,10 +19,10 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.questions import repeats_comparison
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.engine.last_reads import LastReads
 from blackstart.drivers.base import Site
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.shipped import shipped_module_name
 
 _LAST_READS = pytest.StashKey[LastReads]()

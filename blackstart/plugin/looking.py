@@ -14,16 +14,16 @@ from blackstart.plugin.census import read_cluster_views, read_site
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
-    from blackstart.model.boot_graph import BootGraph
-    from blackstart.model.boot_schedule import BootPrediction
-    from blackstart.model.cluster import Cluster, View
-    from blackstart.model.facts import SiteFacts
-    from blackstart.model.finding import Finding
-    from blackstart.model.host_boot import HostBootFacts
-    from blackstart.model.inventory import Inventory
-    from blackstart.model.observed import Observed
-    from blackstart.model.proxmox_facts import ProxmoxFacts
-    from blackstart.model.readiness import HypervisorAndBmcFacts
+    from blackstart.model.hosts.boot import HostBootFacts
+    from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+    from blackstart.model.outages.boot_graph import BootGraph
+    from blackstart.model.outages.boot_schedule import BootPrediction
+    from blackstart.model.results.finding import Finding
+    from blackstart.model.site.inventory import Inventory
+    from blackstart.model.snapshots.cluster import Cluster, View
+    from blackstart.model.snapshots.facts import SiteFacts
+    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+    from blackstart.model.values.observed import Observed
     from blackstart.observe.hoststate.model import HostState
     from blackstart.predict.power.forecast import PowerForecast
     from blackstart.predict.upgrades.pending import PendingUpgrade
@@ -54,7 +54,7 @@ def raw_facts(looks: Mapping[str, Any]) -> Mapping[str, Any]:
 @pytest.fixture(scope="session")
 def facts(looks: Mapping[str, Any]) -> SiteFacts:
     """Return the current state of the site's nodes, guests and mounts."""
-    from blackstart.model.facts import SiteFacts
+    from blackstart.model.snapshots.facts import SiteFacts
     from blackstart.observe.collect.looking import FACTS
 
     found = looks[FACTS]
@@ -95,7 +95,7 @@ def cluster_views(
     request: pytest.FixtureRequest, inventory: Inventory
 ) -> Mapping[str, Observed[View]]:
     """Return what each node and guest that was read reports about its clusters."""
-    from blackstart.model.observed import Observed
+    from blackstart.model.values.observed import Observed
 
     return {
         name: Observed(source=f"ssh {name}", error=view.error)
@@ -110,7 +110,7 @@ def clusters(
     request: pytest.FixtureRequest, inventory: Inventory, facts: SiteFacts
 ) -> tuple[Cluster, ...]:
     """Return the site's clusters, with the health of their members and the holders of roles."""
-    from blackstart.model.cluster import CLUSTERS
+    from blackstart.model.snapshots.cluster import CLUSTERS
     from blackstart.observe.clusters.merge import merge
 
     merged = merge(inventory, *_survey(request, inventory), facts)
@@ -158,7 +158,7 @@ def pending_upgrades(host_dues: Mapping[str, PendingUpgrade]) -> Mapping[str, Pe
 @pytest.fixture(scope="session")
 def readiness(looks: Mapping[str, Any]) -> HypervisorAndBmcFacts:
     """Extract the facts about hypervisors and BMCs. Projects override this released name."""
-    from blackstart.model.readiness import HypervisorAndBmcFacts
+    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
     from blackstart.observe.collect.looking import READINESS
 
     found = looks.get(READINESS, HypervisorAndBmcFacts())

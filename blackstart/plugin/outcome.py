@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
-from blackstart.model.printable import printable
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.printable import printable
 from blackstart.runtime.redaction import redact
 
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"

@@ -25,13 +25,13 @@ from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError
-from blackstart.model import strength
-from blackstart.model.facts import SiteFacts
-from blackstart.model.fault_parameters import limited_to
-from blackstart.model.fault_settings import settings_for
-from blackstart.model.fault_table import kind_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.outlook import Obstacle, Outlook
+from blackstart.model.faults import strength
+from blackstart.model.faults.parameters import limited_to
+from blackstart.model.faults.settings import settings_for
+from blackstart.model.faults.table import kind_of
+from blackstart.model.results.schedule_outlook import Obstacle, Outlook
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers

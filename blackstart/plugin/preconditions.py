@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import BlackstartError
-from blackstart.model.act import parse_act
-from blackstart.model.circumstances import Activity
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.snapshots.precondition_facts import Activity
 from blackstart.observe.collect.activity import read_activity
 from blackstart.plugin.looking import SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step

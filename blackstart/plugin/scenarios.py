@@ -18,7 +18,7 @@ from blackstart.runtime.signals import signals_as_interrupts
 
 if TYPE_CHECKING:
     from blackstart.drills.engine import Drill
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
 
 
 DRILL: pytest.StashKey[Drill] = pytest.StashKey()

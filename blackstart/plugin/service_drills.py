@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import BlackstartError, Refusal, Unproven
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.outcome import REFUSED
 from blackstart.plugin.service_ids import (
@@ -23,7 +23,7 @@ from blackstart.plugin.settings import SETTINGS
 from blackstart.plugin.targets import SERVICE_FIXTURE, describe_override, is_selected_by_name
 
 if TYPE_CHECKING:
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
     from blackstart.observe.services.choice import Choice
     from blackstart.observe.services.model import HostServices
     from blackstart.plugin.service_source import ServiceSource
@@ -108,7 +108,7 @@ class ServiceDrills:
 
     def _hosts(self, fault: str) -> list[str]:
         """Return the hosts that consent to a fault, or that are assumed to."""
-        from blackstart.model.hosting import running_hosts
+        from blackstart.model.site.hosting import running_hosts
 
         if self._source.consent_assumed:
             return self._hosts_with_login()
@@ -116,7 +116,7 @@ class ServiceDrills:
         return [host for host in hosts if fault in self._inventory.may_break(host)]
 
     def _hosts_with_login(self) -> list[str]:
-        from blackstart.model.subjects import hosts_with_login
+        from blackstart.model.outages.subjects import hosts_with_login
 
         return list(hosts_with_login(self._inventory))
 
@@ -289,8 +289,8 @@ def _fault_of(item: pytest.Item) -> str:
 
 
 def _require_fault_with_units(metafunc: pytest.Metafunc, fault: str) -> None:
-    from blackstart.model.fault_parameters import UNITS
-    from blackstart.model.fault_table import SHIPPED
+    from blackstart.model.faults.parameters import UNITS
+    from blackstart.model.faults.table import SHIPPED
 
     able = [name for name, row in SHIPPED.items() if UNITS in row.parameters]
     if fault not in able:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from blackstart.copies.twin.site.plan import SitePlan
     from blackstart.drivers.base import CommandRunner, Site
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
     from blackstart.observe.services.clients import Clients
     from blackstart.observe.services.model import HostServices
     from blackstart.practice.simulation.world import World
@@ -103,7 +103,7 @@ class TwinServices(ServiceSource):
 
 def with_services(plan: SitePlan, runner: CommandRunner, options: argparse.Namespace) -> SitePlan:
     """Add the hosts' services to a plan for twins, if a drill may need them."""
-    from blackstart.model.subjects import hosts_with_login
+    from blackstart.model.outages.subjects import hosts_with_login
     from blackstart.observe.services.collect import read_hosts
 
     hosts = hosts_with_login(plan.inventory)

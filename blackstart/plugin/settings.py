@@ -10,7 +10,7 @@ import pytest
 from blackstart.errors import UsageError, format_location, scenario_error
 
 if TYPE_CHECKING:
-    from blackstart.model.fault_parameters import Value
+    from blackstart.model.faults.parameters import Value
 
 SETTINGS: pytest.StashKey[Mapping[str, Value]] = pytest.StashKey()
 
@@ -31,7 +31,7 @@ def read_settings(options: Iterable[str]) -> Mapping[str, Value]:
     """Parse the values of ``--set``. Raises ``UsageError``."""
     if not options:
         return {}
-    from blackstart.model.fault_settings import parse_settings
+    from blackstart.model.faults.settings import parse_settings
 
     try:
         return parse_settings(options)
@@ -41,7 +41,7 @@ def read_settings(options: Iterable[str]) -> Mapping[str, Value]:
 
 def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
     """Return the run's settings. Raises ``UsageError`` unless they fit every selected drill."""
-    from blackstart.model.fault_settings import check_settings_apply
+    from blackstart.model.faults.settings import check_settings_apply
 
     settings = session.config.stash.get(SETTINGS, {})
     markers = (item.get_closest_marker("drill") for item in session.items)
@@ -57,8 +57,8 @@ def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
 def duration_of(item: pytest.Item, marker: pytest.Mark) -> float | Literal["auto"] | None:
     """Return the duration that a scenario's marker gives. Raises ``ScenarioError``."""
     from blackstart.drills.safety.terms import AUTO
-    from blackstart.model.fault_parameters import DURATION, number
-    from blackstart.model.fault_table import kind_of
+    from blackstart.model.faults.parameters import DURATION, number
+    from blackstart.model.faults.table import kind_of
 
     text, fault = marker.kwargs.get("duration"), marker.kwargs.get("fault")
     if text is None:

@@ -18,7 +18,7 @@ from blackstart.errors import UsageError
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
     from blackstart.practice.simulation.world import World
 
 DRILLS = "reports/simulated/drills"

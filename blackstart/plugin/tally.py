@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import BlackstartError, UsageError
-from blackstart.model.text import join_first
+from blackstart.model.values.text import join_first
 from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.display import Display, is_quiet
 from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED
 
 if TYPE_CHECKING:
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
 
 RESULTS = ("passed", "ready", "skipped", "refused", "unproven", "error", "failed")
 """The possible results of a test, from best to worst. ``ready`` is a plan without objections."""
@@ -110,7 +110,7 @@ class Tally:
             self._display.print(result, f"{_join_names(tests)}: {reason}")
 
     def _print_count(self) -> None:
-        from blackstart.model.text import count
+        from blackstart.model.values.text import count
         from blackstart.reports.drill.terminal import label_style, step_after_plan
 
         counts = Counter(test.result for test in self._tests.values())

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import Refusal
-from blackstart.model import hosting
+from blackstart.model.site import hosting
 from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.old_fixtures import current_name, current_parameters, name_in_use
 from blackstart.plugin.pytest_private import fixture_definitions
@@ -18,7 +18,7 @@ from blackstart.runtime.shipped import shipped_module_name
 
 if TYPE_CHECKING:
     from blackstart.drivers.testinfra_host import NamedHost
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
 
 SERVICE_FIXTURE = "target_unit_or_container"
 NO_POSSIBLE_TARGET = "the inventory declares no host on which {fault} could be injected"
@@ -122,7 +122,7 @@ def _dhcp_server_names(inventory: Inventory) -> list[str]:
 
 def _cluster_members(inventory: Inventory) -> list[str]:
     """List the nodes of the Proxmox VE cluster."""
-    from blackstart.model.guest_ids import proxmox_cluster_members
+    from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 
     return list(proxmox_cluster_members(inventory))
 
@@ -143,7 +143,7 @@ def _standalone_hypervisors(inventory: Inventory) -> list[str]:
 
 
 def _hypervisors_read_over_ssh(inventory: Inventory) -> list[str]:
-    from blackstart.model.guest_ids import ssh_controlled_hypervisors
+    from blackstart.model.hypervisors.guest_ids import ssh_controlled_hypervisors
 
     return list(ssh_controlled_hypervisors(inventory))
 
@@ -160,14 +160,14 @@ def _incus_hosts(inventory: Inventory) -> list[str]:
 
 def _hosts_with_ssh(inventory: Inventory) -> list[str]:
     """Return the hosts with an ssh login: nodes, and running guests with ``ssh: true``."""
-    from blackstart.model.subjects import hosts_with_ssh_login
+    from blackstart.model.outages.subjects import hosts_with_ssh_login
 
     return list(hosts_with_ssh_login(inventory))
 
 
 def _redundancy_groups(inventory: Inventory) -> list[str]:
     """List the groups of servers that stand in for each other."""
-    from blackstart.model.redundancy import declared_guest_clusters
+    from blackstart.model.site.redundancy import declared_guest_clusters
 
     return list(declared_guest_clusters(inventory))
 
@@ -219,7 +219,7 @@ def _has_consent(inventory: Inventory, target: str, fault: str | None, *, whole:
 
 def _missing_power_control(inventory: Inventory, fault: str, *, twins: bool) -> str | None:
     """Return the reason to skip a fault that needs power control if no node has it."""
-    from blackstart.model.fault_table import faults
+    from blackstart.model.faults.table import faults
 
     row = faults().get(fault)
     if row is None or row.needs is None or row.needs not in NO_POWER_CONTROL:
@@ -321,7 +321,7 @@ def _suggest_consent(
     metafunc: pytest.Metafunc, site: Inventory, fault: str, hosts: list[str], *, whole: bool
 ) -> None:
     """Suggest a consent for every host of a site-wide fault, or else for one that could give it."""
-    from blackstart.model.consents import could_consent, required_values
+    from blackstart.model.site.consents import could_consent, required_values
 
     able = [name for name in hosts if could_consent(site, name, fault)]
     able = [name for name in able if name not in site.nodes or site.ssh_of(name)]
@@ -351,7 +351,7 @@ def _describe_missing_target(
     metafunc: pytest.Metafunc, inventory: Inventory, fixture: str, fault: str, candidates: list[str]
 ) -> str:
     """Explain why a simulated or twin drill has no target; some faults need consent even there."""
-    from blackstart.model.consents import could_consent
+    from blackstart.model.site.consents import could_consent
 
     nodes = (name for name in candidates if name in inventory.nodes and inventory.ssh_of(name))
     if any(could_consent(inventory, name, fault) for name in nodes):
@@ -362,7 +362,7 @@ def _describe_missing_target(
 
 def describe_override(metafunc: pytest.Metafunc, fault: str | None) -> str | None:
     """Return the reason to skip a shipped scenario whose fault a custom one has replaced."""
-    from blackstart.model.fault_table import kind_of
+    from blackstart.model.faults.table import kind_of
 
     shipped = shipped_module_name(metafunc.definition.path) is not None
     if not shipped or fault is None or not kind_of(fault).runs:
@@ -549,7 +549,7 @@ def _node_id_without_target(item: pytest.Item) -> str:
 def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
     """Raise ``ScenarioError`` if the fault in a scenario's marker does not exist."""
     from blackstart.errors import format_location, scenario_error
-    from blackstart.model.fault_table import faults
+    from blackstart.model.faults.table import faults
 
     if fault not in faults():
         path, line, _ = request.node.location

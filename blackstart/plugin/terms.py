@@ -26,7 +26,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
     """Return the options of a test's drill on a real site. Raises ``UsageError``."""
     from blackstart.drills.safety.lease import lease_directory
     from blackstart.drills.safety.terms import Terms, unused_path
-    from blackstart.model.quantities import parse_duration
+    from blackstart.model.values.durations import parse_duration
     from blackstart.reports.drill.earlier import past_drills
 
     config, marker = item.config, item.get_closest_marker("drill")

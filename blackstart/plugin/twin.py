@@ -18,7 +18,7 @@ from blackstart.errors import UsageError
 from blackstart.runtime.directories import VERIFIED
 
 if TYPE_CHECKING:
-    from blackstart.model.inventory import Inventory
+    from blackstart.model.site.inventory import Inventory
     from blackstart.plugin.twin_session import TwinSession
 
 EXCLUDED = {

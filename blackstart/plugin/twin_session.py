@@ -23,12 +23,12 @@ from blackstart.copies.twin.site.sandbox import SCRATCH
 from blackstart.drills.safety.halt import halt
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, JournalError, Unproven
-from blackstart.model.fixes import (
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.fixes import (
     append_fix,
     label_of,
 )
-from blackstart.model.pacing import scale_for_slow_hosts
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.site.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.display import DISPLAY, Display
 from blackstart.plugin.outcome import REFUSED

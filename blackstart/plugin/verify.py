@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from blackstart.model.host_boot import HostBootFacts
+    from blackstart.model.hosts.boot import HostBootFacts
 
 OVERRIDES = {
     # pytest-xdist: one process reads the site once, and writes all findings.

@@ -12,10 +12,10 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.model.address_book import COLUMNS, Book, Cell, Row
-from blackstart.model.address_findings import Judged
-from blackstart.model.text import count
-from blackstart.model.verdict import Verdict
+from blackstart.model.network.address_book import COLUMNS, Book, Cell, Row
+from blackstart.model.network.address_findings import Judged
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.text import count
 from blackstart.ui.terminal import print_line, print_text
 
 SAME, NOTHING, UNKNOWN, WRONG = "same", "-", "?", "!"

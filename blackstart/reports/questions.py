@@ -9,13 +9,13 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from blackstart.model.coverage import Coverage
-from blackstart.model.monitor_results import MonitorResults
-from blackstart.model.questions import RESOLVER, TITLES, Missing, Question
-from blackstart.model.service_outages import HostOutages, format_range
-from blackstart.model.text import join_first
-from blackstart.model.verdict import Verdict, worst
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.outages.service_outages import HostOutages, format_range
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.results.questions import RESOLVER, TITLES, Missing, Question
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.values.text import join_first
 from blackstart.observe.hoststate.questions import question_of_kind
 from blackstart.ui.terminal import ROW_MARKS
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     FIX,
     INSPECT,
 )
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.ui.terminal import Line, count_rows
 
 WIDTH = 100

@@ -19,23 +19,23 @@ from typing import Any
 from rich.cells import cell_len
 from rich.console import Console
 
-from blackstart.model.act import CHANGE, COLD_START, UPGRADE
-from blackstart.model.applicability import DECLARED
-from blackstart.model.cause import Cause
-from blackstart.model.finding import CAME_BACK, OPEN_FAULT, Decision, Finding
-from blackstart.model.fixes import (
+from blackstart.model.hosts.races import CHANGE_RACES, RACES
+from blackstart.model.outages.operation import CHANGE, COLD_START, UPGRADE
+from blackstart.model.results.applicability import DECLARED
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Decision, Finding
+from blackstart.model.results.fixes import (
     INSPECT,
     for_pasting,
     label_of,
     labelled,
 )
-from blackstart.model.monitor_results import CHECK as MONITORS_AGREE
-from blackstart.model.monitor_results import READABLE, STAYS_UP
-from blackstart.model.printable import printable
-from blackstart.model.races import CHANGE_RACES, RACES
-from blackstart.model.text import count
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
+from blackstart.model.results.monitor_results import READABLE, STAYS_UP
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.values.printable import printable
+from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.questions import row_lines, rows_of_boot

@@ -8,7 +8,7 @@ from typing import IO
 import rich.console
 from rich.segment import Segment
 
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.ui.streams import unfiltered
 
 

@@ -11,7 +11,7 @@ from typing import IO
 
 from rich.cells import set_cell_size
 
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.ui.streams import ERASE_LINE
 from blackstart.ui.terminal import terminal_width
 

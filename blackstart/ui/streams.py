@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import IO, Any, TextIO, cast
 
-from blackstart.model.printable import NOTHING, printable
+from blackstart.model.values.printable import NOTHING, printable
 
 ERASE_LINE = "\r\x1b[K"
 

@@ -16,7 +16,7 @@ import click
 from rich.cells import cell_len
 from rich.text import Text
 
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -12,7 +12,7 @@ from pathlib import Path
 import yaml
 
 from blackstart.drivers import sections
-from blackstart.model.cluster import Cluster
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.clusters.kinds import etcd
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.sshd import free_port

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from blackstart.model.cluster import Health
+from blackstart.model.snapshots.cluster import Health
 from blackstart.observe.clusters.rules import find_cluster_problems
 from tests.contract.etcd_members import EtcdMembers
 from tests.programs import needs

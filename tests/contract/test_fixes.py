@@ -14,7 +14,7 @@ from functools import cache
 import pytest
 
 from blackstart.errors import BlackstartError, Found
-from blackstart.model.sudo import _COMMAND
+from blackstart.model.results.sudo import _COMMAND
 from tests.support.checks.check_cases import EVERY, red
 from tests.support.checks.check_runner import call
 from tests.support.common import printed_commands

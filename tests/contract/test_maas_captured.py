@@ -13,11 +13,11 @@ import pytest
 
 from blackstart.drivers.maas.driver import Maas
 from blackstart.errors import Rejected
-from blackstart.model.address_findings import Judged, evaluate_address_book
-from blackstart.model.address_rows import address_book
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.network.address_findings import Judged, evaluate_address_book
+from blackstart.model.network.address_rows import address_book
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd
 from blackstart.observe.discover.machines import classify_maas_machines
 from tests.support.hosts.local_runner import LocalRunner

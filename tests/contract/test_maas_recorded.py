@@ -15,7 +15,7 @@ import pytest
 from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.maas.driver import Maas
 from blackstart.errors import DriverError, Unreachable
-from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.network.maas_facts import MaasFacts
 from tests.support.servers.tls_server import Authority, Server, serving
 from tests.support.vendors import maas_coverage
 from tests.support.vendors.maas_endpoint import endpoint

@@ -15,8 +15,8 @@ from blackstart.drivers.maas import api as maas_api
 from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, Maas
 from blackstart.errors import Rejected
-from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.observed import Observed
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.values.observed import Observed
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server, serving
 from tests.support.vendors.maas_recorded import (
     CONSUMER,

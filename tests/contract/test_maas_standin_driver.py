@@ -12,7 +12,7 @@ from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.maas.driver import NO_ADMINISTRATOR, Maas
 from blackstart.errors import DriverError, Rejected, TimedOut
-from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.practice.rack.seed import dns
 from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, UnitState
 from blackstart.practice.rack.topology import PVE

@@ -7,7 +7,7 @@ import pytest
 from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import Rejected
-from blackstart.model.power_history import mains_failure_event, mains_return_event
+from blackstart.model.outages.power_history import mains_failure_event, mains_return_event
 from blackstart.practice.rack.redfish import make_bmc_app
 from blackstart.practice.rack.ups import Ups
 from blackstart.practice.rack.ups_ports import routes

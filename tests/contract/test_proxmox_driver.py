@@ -14,8 +14,8 @@ from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
-from blackstart.model.facts import GuestFacts
-from blackstart.model.inventory import Guest
+from blackstart.model.site.inventory import Guest
+from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.practice.rack.standins.pve.allguests import start_all
 from blackstart.practice.rack.standins.pve.shipping import (
     BLIND_TOKEN,

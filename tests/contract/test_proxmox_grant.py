@@ -20,8 +20,8 @@ from blackstart.drivers.proxmox.driver import examine_token
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
-from blackstart.model.inventory import Inventory
-from blackstart.model.reach import Reach, State
+from blackstart.model.results.reachability import Reach, State
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack.standins.pve.accounts import ROLES, hashed_token, parse_accounts
 from tests.programs import needs
 from tests.support.paths import ROOT

@@ -9,8 +9,8 @@ from typing import Any
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import HypervisorFacts, ProxmoxFacts
+from blackstart.model.hypervisors.proxmox_facts import HypervisorFacts, ProxmoxFacts
+from blackstart.model.values.observed import Observed
 from blackstart.practice.rack.standins.pve.shipping import BLIND_TOKEN, blind_token_value
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_collection import (

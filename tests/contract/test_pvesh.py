@@ -27,7 +27,7 @@ from blackstart.drivers.proxmox.pvesh import Pvesh
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Guest, Inventory, SshAccess
+from blackstart.model.site.inventory import Guest, Inventory, SshAccess
 from blackstart.practice.rack.standins.pve import pvesh as standin
 from blackstart.practice.rack.standins.pve.shipping import files_to_install
 from tests.support.servers.app_server import served

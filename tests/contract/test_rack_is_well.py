@@ -17,9 +17,9 @@ from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Unproven
-from blackstart.model.facts import Mount, SiteFacts
-from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.readiness import HostFiles, HypervisorAndBmcFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+from blackstart.model.snapshots.facts import Mount, SiteFacts
+from blackstart.model.snapshots.readiness import HostFiles, HypervisorAndBmcFacts
 from blackstart.practice.rack.seed import datacenter, volumes
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from blackstart.practice.rack.topology import PVE

@@ -28,7 +28,7 @@ import pytest
 import yaml
 
 from blackstart.errors import Found, Rejected, Unproven
-from blackstart.model.guest_volumes import volumes_opened_at_start
+from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import boot_inputs
 from tests.support.checks.check_runner import CHECKS, call, checks_in

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.libvirt_guests import LXC
+from blackstart.model.hypervisors.libvirt_guests import LXC
 from tests.support.machines.libvirt_guests import IMAGES, card, uuid
 from tests.support.machines.libvirtd import require_libvirt, start
 from tests.support.machines.machine import Machine, controllers, machine

@@ -16,7 +16,7 @@ from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.safety import deadman
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
-from blackstart.model.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadMan
 from blackstart.practice.simulation.world import World
 from tests.programs import cache
 from tests.support.drills.fault_families import shared_site

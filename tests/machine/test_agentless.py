@@ -12,9 +12,9 @@ import pytest
 
 from blackstart.drivers.agentless import WithAgentless
 from blackstart.drivers.base import CommandResult
-from blackstart.model.address_findings import evaluate_address_book
-from blackstart.model.address_rows import address_book
-from blackstart.model.facts import GuestFacts, Observed, SiteFacts
+from blackstart.model.network.address_findings import evaluate_address_book
+from blackstart.model.network.address_rows import address_book
+from blackstart.model.snapshots.facts import GuestFacts, Observed, SiteFacts
 from tests.programs import needs
 from tests.support.common.privileges import need_namespaces
 from tests.support.drills.guard_inputs import answer, request_for

@@ -11,9 +11,9 @@ import pytest
 from blackstart.drills.safety import deadman as safety
 from blackstart.drills.safety.deadman import DeadMen
 from blackstart.errors import Rejected
-from blackstart.model import undo as model
-from blackstart.model.deadman import FIRED, DeadMan
-from blackstart.model.undo import StartGuest, StartUnit, UndoOwn
+from blackstart.model.faults import undo as model
+from blackstart.model.faults.deadman import FIRED, DeadMan
+from blackstart.model.faults.undo import StartGuest, StartUnit, UndoOwn
 from tests.support.machines.machine import Machine, machine
 
 HOST, LEASE_S, TICK_S = "one", 3, 1

@@ -16,10 +16,10 @@ from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Rejected
-from blackstart.model.deadman import DeadMan
-from blackstart.model.incus_guests import NOT_RUNNING
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.incus_guests import NOT_RUNNING
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.rescue import collect_rescue_notes
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.machines.incusd import incus_host, sh

@@ -16,10 +16,10 @@ from blackstart.drivers.libvirt.domains import collect_domains, list_domains, su
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.changes import StopGuest
-from blackstart.model.libvirt_guests import QEMU
-from blackstart.model.readiness import Disk
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.changes import StopGuest
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.libvirt_guests import QEMU
+from blackstart.model.snapshots.readiness import Disk
 from tests.support.machines.libvirt_guests import IMAGES, ask, domain, mac, set_scene, uuid
 from tests.support.machines.libvirtd import libvirt_host, start, virsh
 from tests.support.machines.machine import Machine

@@ -13,11 +13,11 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.libvirt.domains import collect_domains, list_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.errors import Rejected
-from blackstart.model.changes import StopGuest
-from blackstart.model.facts import GuestFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.libvirt_guests import LXC
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.changes import StopGuest
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.libvirt_guests import LXC
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts
 from tests.support.machines.libvirt_guests import IMAGES, mac, uuid
 from tests.support.machines.libvirtd import start
 from tests.support.machines.machine import Machine

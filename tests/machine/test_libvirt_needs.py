@@ -9,8 +9,8 @@ import pytest
 
 from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.errors import Found
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.readiness import HypervisorAndBmcFacts, LibvirtFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts, LibvirtFacts
 from blackstart.observe.collect.host.boot import collect_boot_facts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.libvirt_cases import inventory

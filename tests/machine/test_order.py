@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from blackstart.drivers.sections import run
-from blackstart.model.host_units import Unit, units_ordered_before
+from blackstart.model.hosts.units import Unit, units_ordered_before
 from blackstart.observe.collect.host.units import UNITS, read_units
 from tests.support.machines.machine import Machine, machine
 

@@ -15,8 +15,8 @@ from blackstart.copies.rehearsal.file_restore import FileRestore, FileRestoreMon
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
-from blackstart.model.own_restores import OwnRestore
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.practice.simulation.world import World
 from tests.support.invariants.drill_evidence import good
 from tests.support.machines.machine import Machine, machine

@@ -9,7 +9,7 @@ import pytest
 from blackstart.drills.faults.address_restore import RestoreAddress
 from blackstart.drills.faults.containers_lost import BOOT_JOBS, find_deployers
 from blackstart.drills.faults.oom_victims import StartKilled
-from blackstart.model.undo import Redeploy
+from blackstart.model.faults.undo import Redeploy
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 

@@ -13,8 +13,8 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drivers.base import Site
 from blackstart.loader.inventory import load
-from blackstart.model.deadman import DeadMan
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.site.inventory import Inventory
 from tests.support.machines.hypervisor import cut_off, hypervisor, without
 from tests.support.machines.machine import Machine
 from tests.support.machines.rehearsal import (

@@ -9,7 +9,7 @@ import pytest
 from blackstart.drills.faults import service
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.faults.service_stop import stop_service
-from blackstart.model.service_units import MAAS_UNITS
+from blackstart.model.hosts.service_units import MAAS_UNITS
 from tests.machine.fault_lifecycle import Bench, bench
 from tests.programs import needs
 

@@ -10,9 +10,9 @@ import pytest
 from blackstart.drills.faults.units import stop_steps_for_unit
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model import undo
-from blackstart.model.changes import undo_of
-from blackstart.model.undo import StartUnit
+from blackstart.model.faults import undo
+from blackstart.model.faults.changes import undo_of
+from blackstart.model.faults.undo import StartUnit
 from blackstart.practice.simulation.world import World
 from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site

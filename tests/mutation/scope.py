@@ -2,9 +2,9 @@
 
 AREAS = {
     "verdict": (
-        "model/verdict.py",
-        "model/finding.py",
-        "model/verify_result.py",
+        "model/results/verdict.py",
+        "model/results/finding.py",
+        "model/results/verify_result.py",
         "observe/suites/judge.py",
         "checking/accepting.py",
         *(f"verification/{it}.py" for it in ("run", "record", "evidence", "recall", "status")),
@@ -16,10 +16,10 @@ AREAS = {
         "hoststate/subjects/*.py",
         *(f"twin/{it}.py" for it in ("judge", "comparison", "findings", "hosted")),
     ),
-    "consent": ("drills/safety/guard.py", "safety/guards/*.py", "model/consents.py"),
+    "consent": ("drills/safety/guard.py", "safety/guards/*.py", "model/site/consents.py"),
     "undo": (
         *(f"safety/{it}.py" for it in ("journal", "deadman", "open_faults")),
-        *("model/undo.py", "model/deadman.py", "drills/faults/planned_undo.py"),
+        *("model/faults/undo.py", "model/faults/deadman.py", "drills/faults/planned_undo.py"),
         *("drills/engine/rollback.py", "drills/engine/recover.py"),
     ),
 }

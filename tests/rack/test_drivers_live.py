@@ -15,7 +15,7 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.rack.unknown_facts import unknown
 
 COMMAND_S = 30.0

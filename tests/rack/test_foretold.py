@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.replay.bench import inventory_with_changes
 from tests.support.rack.command import on, rack, slowness
 from tests.support.rack.drills import INVENTORY, DrillRoom, Told

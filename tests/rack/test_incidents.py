@@ -14,7 +14,7 @@ import pytest
 from rich.console import Console
 
 from blackstart.cli.incidents import Replays, combine_scores
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.bench import DRILL_S, VERIFY_S
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.report import print_score

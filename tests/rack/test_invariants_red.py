@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack.topology import PVE, Guest
 from tests.support.rack.command import on, rack
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told

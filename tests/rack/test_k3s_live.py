@@ -13,7 +13,7 @@ from blackstart.connect.wiring import K3S_PORT
 from blackstart.drivers.base import Site
 from blackstart.drivers.k3s import K3sServers
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.k3s_facts import K3sFacts
+from blackstart.model.snapshots.k3s_facts import K3sFacts
 from blackstart.practice.rack.topology import PVE, Guest
 from tests.support.rack.command import eventually, on
 

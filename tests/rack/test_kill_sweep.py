@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety.journal import journals, read
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.rack.network import BRIDGE
 from tests.support.paths import ROOT
 from tests.support.rack.command import eventually, rack

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from blackstart.model.libvirt_guests import LXC
+from blackstart.model.hypervisors.libvirt_guests import LXC
 from tests.rack.verify_commands import RESET_S, VERIFY_S, Decided, typed
 from tests.support.paths import ROOT
 from tests.support.rack.command import COLD_S, on, rack, slowness, status

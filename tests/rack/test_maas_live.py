@@ -10,9 +10,9 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.maas.driver import Maas
-from blackstart.model.address_findings import evaluate_address_book
-from blackstart.model.address_rows import address_book
-from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.network.address_findings import evaluate_address_book
+from blackstart.model.network.address_rows import address_book
+from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.practice.rack.seed import maas as dhcp
 from blackstart.practice.rack.standins.maas.imagesync import Parameters
 from blackstart.practice.rack.standins.maas.units import DHCPD, NAMED, RACKD, REGIOND

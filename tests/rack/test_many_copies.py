@@ -12,9 +12,9 @@ import pytest
 
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.loader.inventory import load
-from blackstart.model.facts import ComposeFacts
-from blackstart.model.inventory import ComposeProject, Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.site.inventory import ComposeProject, Inventory
+from blackstart.model.snapshots.facts import ComposeFacts
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 from tests.support.machines.hypervisor import change, hypervisor, spoil
 from tests.support.machines.machine import Machine

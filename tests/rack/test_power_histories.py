@@ -16,7 +16,7 @@ from blackstart import battery_low_event, mains_failure_event, mains_return_even
 from blackstart.connect.wiring import connect
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.loader.inventory import load
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.practice.rack import client
 from blackstart.practice.rack.topology import PVE
 from blackstart.practice.replay.bench import READY, inventory_with_changes

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.pacing import WAITED
+from blackstart.model.site.pacing import WAITED
 from blackstart.pace import VARIABLE
 from blackstart.practice.rack.network import HANDLE
 from blackstart.reports.drill.allure_program import (

@@ -10,7 +10,7 @@ from blackstart.drills.faults.base import FaultPlan, Proof
 from blackstart.drills.faults.planned_undo import PlannedUndo
 from blackstart.drills.safety.open_faults import Survey
 from blackstart.drivers.base import Site
-from blackstart.model.fault_table import kind_of
+from blackstart.model.faults.table import kind_of
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness, promises

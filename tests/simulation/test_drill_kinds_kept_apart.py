@@ -15,7 +15,7 @@ from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.guards.consent import clock_is_behind
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.failure_modes import Lies

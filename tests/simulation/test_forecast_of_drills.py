@@ -17,8 +17,8 @@ from rich.console import Console
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import default_invariants
 from blackstart.drivers.time import SystemClock
-from blackstart.model.observed import Observed
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.observed import Observed
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, DrillForecaster, inputs_of_a_drill
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.fault_table import SHIPPED
+from blackstart.model.faults.table import SHIPPED
 from blackstart.practice.simulation.world import Lies
 from tests.simulation.kill_sweep import sweep, sweep_forgetting, sweep_proving_nothing
 from tests.support.drills.fault_families import FAMILIES, fault_of

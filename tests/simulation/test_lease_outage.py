@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.errors import Refusal, Rejected
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.story import html_description

@@ -12,8 +12,8 @@ import pytest
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedProbes
 from blackstart.practice.simulation.snapshot import snapshot
 from blackstart.practice.simulation.world import Lies, World

@@ -10,8 +10,8 @@ from blackstart.drills.engine.memory_watch import PERIOD_S, MemoryWatch
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.faults.memory_fill import Unmount
 from blackstart.errors import TimedOut
-from blackstart.model.memory_samples import MemorySample, MemorySeries
-from blackstart.model.samples import Sample, Series
+from blackstart.model.outages.memory_samples import MemorySample, MemorySeries
+from blackstart.model.outages.samples import Sample, Series
 from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.story import html_description, list_attachments

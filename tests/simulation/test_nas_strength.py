@@ -19,9 +19,9 @@ from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.faults.registry import changes_of
 from blackstart.errors import Refusal, Rejected
 from blackstart.loader.inventory import load
-from blackstart.model.consent_entry import Consent
-from blackstart.model.fault_parameters import Value
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.parameters import Value
+from blackstart.model.site.consent_entry import Consent
+from blackstart.model.site.inventory import Inventory
 from blackstart.plugin.targets import SERVING
 from blackstart.practice.simulation import world as simulation
 from blackstart.practice.simulation.host import Unit

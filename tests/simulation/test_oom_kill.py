@@ -10,7 +10,7 @@ from blackstart import fill_memory_until_oom, oom_kill
 from blackstart.drills.engine import DrillFailed
 from blackstart.errors import ScenarioError
 from blackstart.loader.inventory import load
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.practice.simulation.world import Lies, World
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines

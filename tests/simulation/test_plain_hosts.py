@@ -15,7 +15,7 @@ from blackstart import (
 from blackstart.drills.engine import DrillFailed
 from blackstart.errors import InventoryError, Refusal
 from blackstart.loader.inventory import load, parse
-from blackstart.model.subjects import subjects_of
+from blackstart.model.outages.subjects import subjects_of
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site

@@ -17,7 +17,7 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.safety.journal import FILE_NAME
 from blackstart.errors import JournalError
 from blackstart.loader.inventory import load
-from blackstart.model.undo import Redeploy
+from blackstart.model.faults.undo import Redeploy
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.faults.base import Proof, Reversibility
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.model.changes import StopUnit
+from blackstart.model.faults.changes import StopUnit
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness

@@ -17,7 +17,7 @@ from blackstart.drills.safety.guard import GUARDS, guard_names, run_guards
 from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.errors import Refusal
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory

@@ -18,7 +18,7 @@ from blackstart.cli.schedule import schedule
 from blackstart.copies.twin.site.record import record_failed_boot
 from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import Unproven
-from blackstart.model.site_kind import TWIN_LIMITS
+from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World

@@ -11,8 +11,8 @@ import yaml
 
 from blackstart.connect import wiring
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.finding import FINDINGS, decide
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import FINDINGS, decide
 from blackstart.verify.verification.preconditions import PROBLEMS, precondition_findings
 from tests.support.checks.check_runner import CHECKS
 from tests.support.sites import site_loader

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 
 GUESTS = {
     "web": {"guest": "web", "address": "192.0.2.31"},

@@ -10,8 +10,8 @@ import yaml
 
 from blackstart.connect import wiring
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.finding import decide
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import decide
 from tests.support.sites import site_loader
 from tests.support.sites.site_checks import checked
 

@@ -10,8 +10,8 @@ from blackstart.drills.engine.undeclared import add_running_guests_to_plan
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.faults.guest_stop import stop_guest
 from blackstart.drills.safety.guard import Request, run_guards
-from blackstart.model.act import parse_act
-from blackstart.model.impact import impact
+from blackstart.model.outages.impact import impact
+from blackstart.model.outages.operation import parse_act
 from blackstart.predict.forecast.collect import calculate_expectation
 from blackstart.predict.forecast.model import Occasion
 from blackstart.predict.graph.builder import boot_inputs

@@ -6,9 +6,9 @@ from functools import partial
 
 import pytest
 
-from blackstart.model.facts import ProxmoxClusterFacts
-from blackstart.model.finding import Origin
-from blackstart.model.observed import Observed
+from blackstart.model.results.finding import Origin
+from blackstart.model.snapshots.facts import ProxmoxClusterFacts
+from blackstart.model.values.observed import Observed
 from tests.support.checks.check_runner import CHECKS
 from tests.support.sites.precondition_cases import UPS, backup, never_down, on, task
 from tests.support.sites.site_loader import site_answer

@@ -13,9 +13,9 @@ import pytest
 from blackstart.connect import wiring
 from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.applicability import apply_not_applicable
-from blackstart.model.finding import decide
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.applicability import apply_not_applicable
+from blackstart.model.results.finding import decide
 from tests.support.sites import site_loader
 from tests.support.sites.site_checks import checked
 

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.connect import wiring
 from blackstart.errors import UsageError
-from blackstart.model.finding import FINDINGS, Finding
+from blackstart.model.results.finding import FINDINGS, Finding
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 from tests.support.sites import site_loader

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart import pace
 from blackstart.loader.inventory import load
-from blackstart.model.pacing import scale_for_slow_hosts
+from blackstart.model.site.pacing import scale_for_slow_hosts
 from tests.support.paths import ROOT
 
 RACK = ROOT / "inventory/rack.yaml"

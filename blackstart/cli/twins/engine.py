@@ -25,8 +25,8 @@ from blackstart.cli.twins.progress import Progress, Status
 from blackstart.cli.twins.trials import merge, no_twin
 from blackstart.cli.twins.worker import Booted, Job, Report
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.plugin.engine import CONNECT_S, connect_scheduler
 from blackstart.runtime.invocation import module_command

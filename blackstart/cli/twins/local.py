@@ -15,7 +15,7 @@ from blackstart.copies.twin import shell
 from blackstart.copies.twin.loss import Loss
 from blackstart.copies.twin.trial import READING, Settings, Trial
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.model import Suite
 
 POLL_S = 0.5

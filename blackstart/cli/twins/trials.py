@@ -23,10 +23,10 @@ from blackstart.copies.twin.trial import Settings, Trial
 from blackstart.copies.twin.upgrade import findings as upgrade_findings
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
 from blackstart.copies.twin.upgrade.trial import UpgradeTrial
-from blackstart.model.act import UPGRADE
-from blackstart.model.finding import Breaks, Finding, Origin, Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import UPGRADE
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.secrets import resolve_path
 from blackstart.verify.verification.request import Twins
 

@@ -24,7 +24,7 @@ from blackstart.copies.twin.resources import OVERHEAD_MIB, Resources, available_
 from blackstart.copies.twin.trial import Trial
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import BlackstartError
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import user_state_directory
 from blackstart.verify.verification.request import Twins
 

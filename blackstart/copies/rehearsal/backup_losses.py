@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from blackstart.copies.rehearsal.copy_facts import CopyComparison
-from blackstart.model.comparing import Comparing
-from blackstart.model.host_comparison import HostComparison
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
 from blackstart.observe.hoststate.assessment import Assessment, ItemResult, Loss
 from blackstart.observe.hoststate.behaviour import connections

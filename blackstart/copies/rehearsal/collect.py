@@ -8,10 +8,10 @@ from blackstart.checking.guests import find_proxmox_guest, guest_backups
 from blackstart.copies.rehearsal.model import ArchivedGuest, Point, Refused
 from blackstart.drivers.base import ArchiveLook
 from blackstart.errors import Unproven
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import ProxmoxFacts, ProxmoxGuest, Volume
-from blackstart.model.restore_points import ArchivedConfig, restorable_backups
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxGuest, Volume
+from blackstart.model.hypervisors.restore_points import ArchivedConfig, restorable_backups
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 from blackstart.runtime.invocation import blackstart_command
 
 

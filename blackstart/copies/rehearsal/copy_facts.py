@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 from blackstart.copies.rehearsal.copy_options import MAY_BE_NEEDED
 from blackstart.copies.rehearsal.model import Copy, RestoreBatch
 from blackstart.copies.rehearsal.steps import NOT_STARTED
-from blackstart.model.families import canonical_address, endpoint_parts
-from blackstart.model.host_comparison import HostComparison
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, Record
-from blackstart.model.stopped_boot import find_boot_stop_line, waits_for_login
+from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
+from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ip_addresses import canonical_address, endpoint_parts
+from blackstart.model.values.observed import Observed, Record
 
 DNS_PORT, DHCP_PORT = 53, 67
 NO_AGENT = "No QEMU guest agent configured"

@@ -34,9 +34,9 @@ from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
 from blackstart.linux.mounts import option_values, parse_mountinfo
-from blackstart.model.facts import ABSENT
-from blackstart.model.families import parse_proc_net_address
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.snapshots.facts import ABSENT
+from blackstart.model.values.ip_addresses import parse_proc_net_address
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 
 # --- The serial console, for a copy without a guest agent (qm.conf(5), ``serial0: socket``).

@@ -26,7 +26,7 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import TimedOut
-from blackstart.model.steps import Change
+from blackstart.model.faults.steps import Change
 
 RESTORE_POLL_S = 2.0
 START_S = round(CHANGE_TIMEOUT_S) - 10

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from blackstart.copies.rehearsal.file_steps import FULL, RestoredFiles
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings
-from blackstart.model.own_restores import OwnRestore
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Judgement
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.custom_restores import OwnRestore
+from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,10 +15,10 @@ from blackstart.drills.faults.disk import df_command
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, scenario_error
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.own_restores import OwnRestore
-from blackstart.model.steps import Change
+from blackstart.model.faults.steps import Change
+from blackstart.model.site.custom_restores import OwnRestore
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 
 PROOF_S = paced(300.0)

@@ -10,10 +10,10 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.network_changes import changes_network
-from blackstart.model.observed import Observed, Record
-from blackstart.model.parts import Path, ShellLine
-from blackstart.model.steps import PATIENCE_S, Change, Undo
+from blackstart.model.faults.network_changes import changes_network
+from blackstart.model.faults.steps import PATIENCE_S, Change, Undo
+from blackstart.model.site.sections import Path, ShellLine
+from blackstart.model.values.observed import Observed, Record
 
 OwnDirectory = Annotated[
     str, Field(pattern=r"^/([A-Za-z0-9._-]+/)*\.blackstart-restore-[a-z0-9]{1,20}$")

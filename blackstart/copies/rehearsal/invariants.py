@@ -19,12 +19,12 @@ from blackstart.copies.rehearsal.model import Copy, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, Trial
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, nothing_to_judge
-from blackstart.model.facts import ABSENT
-from blackstart.model.host_comparison import COPY_OF, HostComparison
-from blackstart.model.observed import Observed
-from blackstart.model.quantities import format_duration
-from blackstart.model.stopped_boot import find_boot_stop_line, waits_for_login
-from blackstart.model.verdict import Judgement
+from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
+from blackstart.model.results.host_comparison import COPY_OF, HostComparison
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.snapshots.facts import ABSENT
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import Observed
 from blackstart.predict.upgrades.model import summarise_upgrade_size
 
 SILENT = "not running"

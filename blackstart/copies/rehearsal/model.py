@@ -15,10 +15,10 @@ from blackstart.copies.rehearsal.copy_options import (
     disallowed_parts,
 )
 from blackstart.copies.rehearsal.undo import CopyTool
-from blackstart.model.guest_volumes import memory_range_mib, parse_property_string
-from blackstart.model.observed import Record
-from blackstart.model.restore_points import ArchivedConfig
-from blackstart.model.verdict import Verdict
+from blackstart.model.hypervisors.guest_volumes import memory_range_mib, parse_property_string
+from blackstart.model.hypervisors.restore_points import ArchivedConfig
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.observed import Record
 from blackstart.predict.upgrades.model import Upgrade
 
 MIB = 1 << 20

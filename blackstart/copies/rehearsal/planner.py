@@ -20,10 +20,10 @@ from blackstart.copies.rehearsal.model import (
     RestoreBatch,
     Room,
 )
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind
-from blackstart.model.inventory import Inventory, Rehearse
-from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.text import format_gib
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
+from blackstart.model.site.inventory import Inventory, Rehearse
+from blackstart.model.values.text import format_gib
 from blackstart.predict.graph.outlook import predict_cold_start
 from blackstart.runtime.invocation import blackstart_command
 

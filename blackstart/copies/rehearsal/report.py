@@ -11,11 +11,11 @@ from rich.console import Console
 
 from blackstart.copies.rehearsal.model import MIB, Copy, RehearsalPlan, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, Trial
-from blackstart.model.host_comparison import COPY_OF, STEP
-from blackstart.model.inventory import Inventory
-from blackstart.model.quantities import format_duration
-from blackstart.model.text import count, format_gib
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.host_comparison import COPY_OF, STEP
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import count, format_gib
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.upgrades.model import Upgrade, summarise_upgrade_size

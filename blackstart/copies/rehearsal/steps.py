@@ -25,8 +25,8 @@ from blackstart.copies.rehearsal.undo import (
     has_mark_test,
     is_our_copy_test,
 )
-from blackstart.model.guest_tools import Vmid
-from blackstart.model.steps import Change
+from blackstart.model.faults.steps import Change
+from blackstart.model.hypervisors.guest_tools import Vmid
 
 RESTORE_BOUND_S = 12 * 3600
 NOT_RESTORED, NOT_STARTED = "blackstart: not restored", "blackstart: not started"

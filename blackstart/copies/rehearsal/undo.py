@@ -14,8 +14,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.guest_tools import Vmid
-from blackstart.model.steps import PATIENCE_S, Undo
+from blackstart.model.faults.steps import PATIENCE_S, Undo
+from blackstart.model.hypervisors.guest_tools import Vmid
 
 Mark = Annotated[str, Field(pattern=r"^blackstart-copy-[a-z0-9-]{1,60}$")]
 OwnBridge = Annotated[str, Field(pattern=r"^bsr[a-z0-9]{1,10}$")]

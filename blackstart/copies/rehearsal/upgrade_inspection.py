@@ -28,7 +28,7 @@ from blackstart.copies.rehearsal.upgrade_session import (
 )
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.host_docker import compose_inspect_script
+from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.compare import without_variation

@@ -31,7 +31,7 @@ from blackstart.copies.rehearsal.upgrade_session import (
 )
 from blackstart.copies.rehearsal.upgrade_transfer import UpgradeFiles
 from blackstart.errors import DriverError
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.installed import (
     Installed,

@@ -6,10 +6,10 @@ import json
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.model.coverage import Coverage
-from blackstart.model.observed import Record
-from blackstart.model.quantities import format_duration
-from blackstart.model.restore_points import UPGRADE_JUDGEMENT
+from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.assessment import Loss
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.predict.upgrades.job_log import (

@@ -26,7 +26,7 @@ from blackstart.copies.twin.loss import (
     Lack,
     Loss,
 )
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate import assessment
 from blackstart.observe.hoststate.assessment import Assessment, assess, services_of
 from blackstart.observe.hoststate.categories import category_of, known_categories, parts_with

@@ -21,9 +21,9 @@ from blackstart.copies.twin.loss import (
     Loss,
 )
 from blackstart.copies.twin.trial import Trial
-from blackstart.model.act import COLD_START
-from blackstart.model.finding import Breaks, Finding, Origin, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import COLD_START
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import describe_consequences
 from blackstart.observe.hoststate.changes import join_first_names
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from blackstart.model.inventory import Tolerance
+    from blackstart.model.site.inventory import Tolerance
     from blackstart.observe.hoststate.changes import Problem
     from blackstart.observe.hoststate.model import HostState
 

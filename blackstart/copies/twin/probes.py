@@ -19,8 +19,8 @@ import dns.rcode
 from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.link import Link
 from blackstart.copies.twin.loss import NO_NETWORK, SERVICES, Loss
-from blackstart.model.families import endpoint_parts
-from blackstart.model.inventory import Inventory, Service
+from blackstart.model.site.inventory import Inventory, Service
+from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.base import ProbeResult

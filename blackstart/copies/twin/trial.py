@@ -49,8 +49,8 @@ from blackstart.drivers.bounded import in_background
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
-from blackstart.model.inventory import Inventory
-from blackstart.model.races import RaceTest
+from blackstart.model.hosts.races import RaceTest
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.agent.protocols import Direct
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.model import ErrorKind, error_kind, error_reason

@@ -52,8 +52,8 @@ from blackstart.drills.safety.open_faults import unregister_closed_drills
 from blackstart.drills.safety.terms import DrillObserver, Note, NoteKind, Terms, unused_path
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.suites.model import Suite
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]

@@ -16,8 +16,8 @@ from blackstart.drills.faults.nas_clients import read_mount_tables
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.drivers.time import wait_for
-from blackstart.model.quantities import format_duration
-from blackstart.model.subjects import subject
+from blackstart.model.outages.subjects import subject
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 

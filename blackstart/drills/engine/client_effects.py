@@ -10,10 +10,10 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import COMBINED
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.model.dhcp_clients import LEASE_CLIENTS, hosts_losing_leases
-from blackstart.model.fault_table import kind_of
-from blackstart.model.quantities import format_duration
-from blackstart.model.stalls import client_stall_s
+from blackstart.model.faults.stalls import client_stall_s
+from blackstart.model.faults.table import kind_of
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS, hosts_losing_leases
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.collect.dhcp_clients import read_addresses
 
 

@@ -9,10 +9,10 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import twin_advice
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.model.address_map import address_map
-from blackstart.model.fault_table import kind_of
-from blackstart.model.hosting import running_hosts
-from blackstart.model.printable import printable
+from blackstart.model.faults.table import kind_of
+from blackstart.model.network.address_map import address_map
+from blackstart.model.site.hosting import running_hosts
+from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.startup.clients import clients_of

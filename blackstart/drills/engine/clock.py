@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import Clock, ProbeSession
 from blackstart.errors import BlackstartError
-from blackstart.model.inventory import NeverDown
-from blackstart.model.reasons import Reason
+from blackstart.model.results.reasons import Reason
+from blackstart.model.site.inventory import NeverDown
 
 SLICE_S = 1.0
 STEP_S = 120.0

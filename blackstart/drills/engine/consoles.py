@@ -14,12 +14,12 @@ from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import Clock, ConsoleRecording, Site
 from blackstart.errors import DriverError, describe_error
-from blackstart.model.reasons import Reason
-from blackstart.model.stopped_boot import (
+from blackstart.model.hosts.stopped_boot import (
     find_boot_stop_line,
     find_waiting_console_line,
     waits_for_login,
 )
+from blackstart.model.results.reasons import Reason
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_log_line, mask_output
 

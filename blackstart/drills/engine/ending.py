@@ -8,7 +8,7 @@ from typing import Literal
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.errors import Refusal, ScenarioError, Unproven, describe_error, scenario_error
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.runtime.redaction import mask
 
 CAUGHT = (

@@ -10,10 +10,10 @@ from blackstart.drills.engine.floating import Request, requests_for
 from blackstart.drills.invariants.failover import Failover, Service, Sighting, judge_failover
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.drivers.time import wait_for
-from blackstart.model.cluster import Cluster, Member
-from blackstart.model.samples import Series
-from blackstart.model.subjects import behind_jump_hosts, subject
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.samples import Series
+from blackstart.model.outages.subjects import behind_jump_hosts, subject
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.snapshots.cluster import Cluster, Member
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import can_lose, members_on_machines
 from blackstart.observe.hoststate.model import HostState

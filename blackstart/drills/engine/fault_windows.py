@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from blackstart.drills.faults.base import FaultPlan, Reversibility
 from blackstart.drills.faults.nas_clients import affected_mounts
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
-from blackstart.model.fault_parameters import PROTOCOLS
-from blackstart.model.fault_table import kind_of
-from blackstart.model.impact import Disruption, impact
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.parameters import PROTOCOLS
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.storage.readers import fails_during_outage

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.model.cluster import Cluster
-from blackstart.model.inventory import Inventory, VirtualAddress
+from blackstart.model.site.inventory import Inventory, VirtualAddress
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.hoststate.agent.protocols import Direct, ask
 from blackstart.observe.hoststate.model import HostState, Question
 from blackstart.observe.hoststate.outside import Outside

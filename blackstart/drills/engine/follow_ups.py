@@ -17,9 +17,9 @@ from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import Clock, ProbeSession, Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import UsageError
-from blackstart.model.fault_table import kind_of
-from blackstart.model.reasons import Reason
-from blackstart.model.subjects import subjects_of
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results.reasons import Reason
 from blackstart.pace import paced
 
 STEADY_S = 3.0

@@ -14,7 +14,7 @@ from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.faults.base import Fault, FaultPlan, Restoring, Reversibility
 from blackstart.drills.safety.terms import Note, NoteKind, Terms
 from blackstart.errors import describe_error
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, Expectation
 from blackstart.predict.forecast.model import STEP, Occasion, Score
 from blackstart.predict.forecast.report import has_interval, notes

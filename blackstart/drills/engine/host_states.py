@@ -22,12 +22,12 @@ from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.cluster import Cluster
-from blackstart.model.finding import Finding
-from blackstart.model.fixes import append_fix
-from blackstart.model.subjects import AT_ONCE
-from blackstart.model.sudo import for_login_of
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.fixes import append_fix
+from blackstart.model.results.sudo import for_login_of
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.hoststate.assessment import Assessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.cluster_states import states_by_machine, survey_clusters

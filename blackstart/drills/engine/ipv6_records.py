@@ -6,8 +6,8 @@ Dual-stack clients prefer these records, so they must survive a fault although n
 from __future__ import annotations
 
 from blackstart.drivers.base import Site
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.ipv6_records import compare_records
+from blackstart.model.network.ipv6_records import compare_records
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.collect.name_round import PAUSE_S, SILENT_AFTER
 
 RETRY_S = 2.0

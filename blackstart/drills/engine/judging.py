@@ -30,13 +30,13 @@ from blackstart.drills.invariants.rows import (
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import Site
 from blackstart.errors import describe_error
-from blackstart.model.differences import Difference, apply_tolerances, compare
-from blackstart.model.facts import SiteFacts
-from blackstart.model.host_comparison import STEP, HostComparison
-from blackstart.model.quantities import format_duration, format_time_left
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Judgement, Verdict, worst
-from blackstart.model.virtual_addresses import without_virtual
+from blackstart.model.results.host_comparison import STEP, HostComparison
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.virtual_addresses import without_virtual
+from blackstart.model.snapshots.differences import Difference, apply_tolerances, compare
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.durations import format_duration, format_time_left
 
 SETTLE_POLL_S = 2.0
 TELL_S = 30.0

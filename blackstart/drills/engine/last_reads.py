@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from blackstart.drivers.base import Site
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.waiting import TimedState
 from blackstart.pace import paced

@@ -9,12 +9,12 @@ from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.model.dhcp_clients import ClientRecord, HostAddresses
-from blackstart.model.facts import NEIGHBOURS
-from blackstart.model.hosting import dhcp_hosts, running_hosts
-from blackstart.model.inventory import Inventory
-from blackstart.model.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
-from blackstart.model.verdict import Judgement
+from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
+from blackstart.model.network.dhcp_clients import ClientRecord, HostAddresses
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.hosting import dhcp_hosts, running_hosts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import NEIGHBOURS
 from blackstart.observe.collect.dhcp_clients import read_addresses, read_lease_losses
 
 _DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_SNAP, "maas-rackd.service"})

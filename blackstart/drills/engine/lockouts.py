@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.model import mounting
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
 from blackstart.observe.hoststate.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
@@ -45,9 +45,9 @@ def lockout_risks(facts: HostBootFacts) -> Iterator[str]:
             if stanza.auto and stanza.name not in names:
                 yield f"{stanza.where} configures {stanza.name}, which does not exist"
     rejected = [it for it in facts.suspect_fstab_options.value or () if it.rejected]
-    for line in filter(mounting.is_required_for_boot, facts.fstab.value or ()):
+    for line in filter(fstab.is_required_for_boot, facts.fstab.value or ()):
         invalid = {
-            *mounting.misspelled_mount_options(line),
+            *fstab.misspelled_mount_options(line),
             *(it.name for it in rejected if it.line == line.line),
         }
         if invalid:

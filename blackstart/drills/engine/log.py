@@ -17,9 +17,9 @@ from typing import Any
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.terms import DrillObserver, Note
 from blackstart.errors import BlackstartError, JournalError, describe_error
-from blackstart.model.facts import SiteFacts
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import MEASURED, Judgement, Verdict, worst
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import MEASURED, Judgement, Verdict, worst
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
 from blackstart.runtime.redaction import mask, without_secrets

@@ -12,7 +12,7 @@ from blackstart.drills.faults.memory_readings import MEMORY_AND_PRESSURE, parse_
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.model.memory_samples import STEP, MemorySample, MemorySeries
+from blackstart.model.outages.memory_samples import STEP, MemorySample, MemorySeries
 from blackstart.pace import paced
 
 PERIOD_S = 2.0

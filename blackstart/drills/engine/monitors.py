@@ -13,12 +13,12 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import Site
-from blackstart.model.facts import SiteFacts
-from blackstart.model.fault_table import kind_of
-from blackstart.model.impact import impact
-from blackstart.model.monitor_results import INVARIANT, STEP, MonitorResults
-from blackstart.model.text import join_with_and
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.impact import impact
+from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitorResults
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.text import join_with_and
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.monitors.alerting import Downtime, judge_alerting
 from blackstart.observe.monitors.baseline import Baseline, take_baseline

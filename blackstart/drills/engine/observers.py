@@ -10,7 +10,7 @@ from pathlib import Path
 
 from blackstart.drills.safety.terms import DrillObserver
 from blackstart.drivers.base import Clock
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
 
 
 @dataclass

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 from blackstart.drills.engine.floating import Request
 from blackstart.drivers.base import Site
-from blackstart.model.samples import Series
-from blackstart.model.service_outages import HostOutages, ServiceOutage
+from blackstart.model.outages.samples import Series
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.model import HostState, Question
 from blackstart.observe.hoststate.subjects.answers import is_comparable

@@ -45,20 +45,25 @@ from blackstart.drills.safety.place import user_at_host
 from blackstart.drills.safety.terms import Note, NoteKind, Terms
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, DriverError, Refusal
-from blackstart.model import strength
-from blackstart.model.closed import is_nas_without_login
-from blackstart.model.deadman import DeadMan
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.guest_ids import guest_id_and_tool, proxmox_cluster_members
-from blackstart.model.inventory import Inventory
-from blackstart.model.placement import with_placement
-from blackstart.model.proxmox_facts import Volume
-from blackstart.model.reasons import Reason
-from blackstart.model.restore_points import KNOWN, KnownBackup, backup_damage, restorable_backups
-from blackstart.model.samples import Series
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.subjects import subjects_of
-from blackstart.model.verdict import Verdict
+from blackstart.model.faults import strength
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, proxmox_cluster_members
+from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.hypervisors.restore_points import (
+    KNOWN,
+    KnownBackup,
+    backup_damage,
+    restorable_backups,
+)
+from blackstart.model.outages.samples import Series
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.placement import with_placement
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.site.without_ssh import is_nas_without_login
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.observe.suites.model import Suite
 from blackstart.pace import paced

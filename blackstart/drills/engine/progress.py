@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 
 from blackstart.drills.engine.clock import InterruptibleClock
 from blackstart.drivers.base import CommandResult, CommandRunner, GuestControl, Site
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts
+from blackstart.model.snapshots.facts import GuestFacts
+from blackstart.model.snapshots.precondition_facts import Vitals
 
 
 @contextmanager

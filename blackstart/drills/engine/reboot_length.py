@@ -9,9 +9,9 @@ from itertools import pairwise
 from blackstart.drills.faults.nas_servers import NFS_UNITS, SMB_UNITS
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.model.fault_parameters import DURATION
-from blackstart.model.quantities import format_duration
-from blackstart.model.strength import RealEvent, Requirement, duration_beyond
+from blackstart.model.faults.parameters import DURATION
+from blackstart.model.faults.strength import RealEvent, Requirement, duration_beyond
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.model import PastDrill
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.predict.forecast.read_boots import past_boots

@@ -14,15 +14,20 @@ from functools import cached_property
 from blackstart.drills.engine.pod_probes import with_probed_times
 from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drivers.base import Site
-from blackstart.model.address_map import AddressMap
-from blackstart.model.differences import tolerates
-from blackstart.model.families import address_or_none
-from blackstart.model.inventory import Inventory
-from blackstart.model.questions import RESOLVER, Question
-from blackstart.model.samples import Series, longest_silence_s, outages, why_samples_are_unreliable
-from blackstart.model.service_outages import HostOutages, ResolverOutage
-from blackstart.model.subjects import behind_jump_hosts
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.network.address_map import AddressMap
+from blackstart.model.outages.samples import (
+    Series,
+    longest_silence_s,
+    outages,
+    why_samples_are_unreliable,
+)
+from blackstart.model.outages.service_outages import HostOutages, ResolverOutage
+from blackstart.model.outages.subjects import behind_jump_hosts
+from blackstart.model.results.questions import RESOLVER, Question
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.differences import tolerates
+from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.kubernetes.views import with_guests
 from blackstart.observe.hoststate.machines import site_map

@@ -63,13 +63,13 @@ from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.terms import Note, NoteKind, Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
-from blackstart.model import service_outages
-from blackstart.model.facts import SiteFacts
-from blackstart.model.fault_table import kind_of
-from blackstart.model.quantities import format_duration
-from blackstart.model.reasons import Reason
-from blackstart.model.subjects import subjects_of
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages import service_outages
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.monitors.compare import Outage
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command

@@ -23,9 +23,9 @@ from blackstart.drills.engine.source import (
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.invariants.base import Invariant
 from blackstart.errors import format_location, scenario_error
-from blackstart.model.fault_table import faults
-from blackstart.model.inventory import Inventory
-from blackstart.model.text import join_first
+from blackstart.model.faults.table import faults
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.text import join_first
 
 # --- Validation of the arguments of drill methods.
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.service_outages import HostOutages
-from blackstart.model.subjects import AT_ONCE, subject
+from blackstart.model.outages.service_outages import HostOutages
+from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.outages import Reading, has_open_outage, time_fault
 from blackstart.observe.hoststate.read import READ_S

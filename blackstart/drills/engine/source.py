@@ -17,7 +17,7 @@ from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.errors import format_location
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 MAKERS = (
     *("blackstart.drills.invariants.", "blackstart.drills.faults."),

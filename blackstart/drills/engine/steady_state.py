@@ -16,8 +16,8 @@ from functools import cache
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import DriverError
-from blackstart.model.guest_ids import guest_id_and_tool, hypervisor_of
-from blackstart.model.subjects import guest_hosting_subject
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
+from blackstart.model.outages.subjects import guest_hosting_subject
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import paced
 

@@ -15,7 +15,7 @@ from blackstart.drills.safety.guards.open_writes import NoOpenWrites
 from blackstart.drills.safety.terms import AUTO, Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import UsageError
-from blackstart.model.fault_parameters import (
+from blackstart.model.faults.parameters import (
     DURATION,
     UNITS,
     Parameter,
@@ -24,9 +24,9 @@ from blackstart.model.fault_parameters import (
     limited_to,
     strongest,
 )
-from blackstart.model.fault_settings import settings_for
-from blackstart.model.fault_table import kind_of
-from blackstart.model.strength import RealEvent, Strength
+from blackstart.model.faults.settings import settings_for
+from blackstart.model.faults.strength import RealEvent, Strength
+from blackstart.model.faults.table import kind_of
 
 
 @dataclass(frozen=True, slots=True)

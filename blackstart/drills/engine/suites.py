@@ -12,9 +12,9 @@ from blackstart.drills.faults.base import Fault
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
-from blackstart.model.fault_table import kind_of
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.faults.table import kind_of
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.suites.judge import NAME, judge_recovery, steady_state_problems
 from blackstart.observe.suites.model import Hosts, Outcome, Suite, SuiteRun
 from blackstart.observe.suites.run import run_suite

@@ -17,17 +17,17 @@ from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
-from blackstart.model.differences import guest_boot_signs
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.guest_ids import (
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.guest_ids import (
     find_declared_guest,
     guest_id_scope,
     hypervisor_of,
     nodes_with_hypervisor_api,
 )
-from blackstart.model.guest_tools import GuestId
-from blackstart.model.inventory import Inventory
-from blackstart.model.undo import StartGuest
+from blackstart.model.hypervisors.guest_tools import GuestId
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.differences import guest_boot_signs
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.hoststate.guests.compare import compared_ids, guests_of
 from blackstart.pace import paced
 

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.steps import Undo
+from blackstart.model.faults.steps import Undo
 
 _IPV4 = r"[0-9]{1,3}(\.[0-9]{1,3}){3}"
 Device = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@-]{0,14}$")]

@@ -18,15 +18,15 @@ from blackstart.drills.faults.steps import read_undo
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
-from blackstart.model.deadman import DeadMan
-from blackstart.model.fault_parameters import Value
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import stored_keys
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.ssh_access import ssh_command
-from blackstart.model.steps import Undo
-from blackstart.model.strength import KEY as STRENGTH
-from blackstart.model.strength import RealEvent, Strength
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.parameters import Value
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.strength import KEY as STRENGTH
+from blackstart.model.faults.strength import RealEvent, Strength
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import ssh_command
+from blackstart.model.values.observed import stored_keys
 from blackstart.runtime.invocation import program_command
 
 

@@ -17,9 +17,9 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.virtualisation import SHARES_KERNEL
-from blackstart.model.changes import StopUnit
-from blackstart.model.fault_parameters import Value, number
-from blackstart.model.steps import Answers, Change, Undo
+from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.parameters import Value, number
+from blackstart.model.faults.steps import Answers, Change, Undo
 
 _TIME_DAEMONS = (
     ("chrony.service", "chronyd.service", "chronyd-restricted.service"),

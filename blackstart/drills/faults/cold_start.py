@@ -19,9 +19,9 @@ from blackstart.drills.faults.switched_cut import SwitchedCut
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.fault_parameters import Value, number
-from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.subjects import subject
+from blackstart.model.faults.parameters import Value, number
+from blackstart.model.outages.subjects import subject
+from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.pace import paced
 from blackstart.runtime.invocation import program_command
 

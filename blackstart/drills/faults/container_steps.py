@@ -9,10 +9,10 @@ from pydantic import Field
 
 from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.linux.systemd import quote_units
-from blackstart.model.deadman import RUN
-from blackstart.model.service_target import Namespace
-from blackstart.model.steps import PATIENCE_S, Change, Undo
-from blackstart.model.undo import Unit
+from blackstart.model.faults.deadman import RUN
+from blackstart.model.faults.service_target import Namespace
+from blackstart.model.faults.steps import PATIENCE_S, Change, Undo
+from blackstart.model.faults.undo import Unit
 
 CONTAINER_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$"
 ContainerName = Annotated[str, Field(pattern=CONTAINER_NAME)]

@@ -30,11 +30,11 @@ from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks, quote_units
-from blackstart.model.changes import RestartUnit
-from blackstart.model.inventory import Inventory
-from blackstart.model.service_units import DOCKER_UNITS
-from blackstart.model.subjects import subjects_on
-from blackstart.model.undo import Redeploy, StartUnit
+from blackstart.model.faults.changes import RestartUnit
+from blackstart.model.faults.undo import Redeploy, StartUnit
+from blackstart.model.hosts.service_units import DOCKER_UNITS
+from blackstart.model.outages.subjects import subjects_on
+from blackstart.model.site.inventory import Inventory
 
 BOOT_JOBS = """\
 systemctl show --property=Id,UnitFileState,WorkingDirectory,ExecStart \

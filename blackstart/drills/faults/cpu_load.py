@@ -14,8 +14,8 @@ from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
-from blackstart.model.steps import Answers, Change, Simulated, Undo
-from blackstart.model.undo import EndOwnUnit
+from blackstart.model.faults.steps import Answers, Change, Simulated, Undo
+from blackstart.model.faults.undo import EndOwnUnit
 from blackstart.pace import paced
 
 UNIT = "blackstart-cpu-load.service"

@@ -15,7 +15,7 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.service_units import MAAS_CONTROLLERS, MAAS_SNAP
+from blackstart.model.hosts.service_units import MAAS_CONTROLLERS, MAAS_SNAP
 from blackstart.observe.hoststate.logs import best_line, clean_lines, messages
 
 MAAS_DHCP = ("maas-dhcpd.service", "maas-dhcpd6.service")

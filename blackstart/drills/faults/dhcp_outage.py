@@ -8,10 +8,10 @@ from blackstart.drills.faults.service_stop import ServiceStop
 from blackstart.drills.faults.units import full_unit_names
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.fault_parameters import DURATION
-from blackstart.model.lease_time import lease_to_outlast_s
-from blackstart.model.quantities import format_duration
-from blackstart.model.strength import RealEvent, Requirement
+from blackstart.model.faults.parameters import DURATION
+from blackstart.model.faults.strength import RealEvent, Requirement
+from blackstart.model.network.lease_time import lease_to_outlast_s
+from blackstart.model.values.durations import format_duration
 
 MARGIN_S = 30.0
 """Extra seconds, so that even a freshly renewed lease expires and its client notices."""

@@ -14,8 +14,8 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected, scenario_error
-from blackstart.model.fault_parameters import Value, number
-from blackstart.model.steps import ANY, Answers, Change, Simulated, Undo
+from blackstart.model.faults.parameters import Value, number
+from blackstart.model.faults.steps import ANY, Answers, Change, Simulated, Undo
 
 FILL = ".blackstart-fill"
 LEAST_SEEN = 0.9

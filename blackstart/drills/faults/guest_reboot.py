@@ -17,7 +17,7 @@ from blackstart.drills.faults.base import (
 )
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.guest_ids import guest_id_and_tool
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
 
 REBOOT_S = paced(180.0)

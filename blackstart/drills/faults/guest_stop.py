@@ -17,10 +17,10 @@ from blackstart.drills.faults.redeploying import plan_redeployment
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.changes import StopGuest
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.steps import Change
-from blackstart.model.undo import COMPOSE, Redeploy
+from blackstart.model.faults.changes import StopGuest
+from blackstart.model.faults.steps import Change
+from blackstart.model.faults.undo import COMPOSE, Redeploy
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import mask_output

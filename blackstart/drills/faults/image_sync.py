@@ -32,8 +32,8 @@ from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import ImageSync, Site
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.hosting import has_guests, maas_hosts
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.site.hosting import has_guests, maas_hosts
 from blackstart.pace import paced
 
 BITE_S = paced(180.0)

@@ -33,9 +33,9 @@ from blackstart.drills.faults.planned_undo import PlannedUndo
 from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.changes import RestartUnit
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import MAAS_API, subject
+from blackstart.model.faults.changes import RestartUnit
+from blackstart.model.outages.subjects import MAAS_API, subject
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.dhcp_clients import INFINITE_LIFETIME, READ_ADDRESSES
 from blackstart.pace import paced
 

@@ -61,15 +61,15 @@ from blackstart.drills.faults.restore.steps import RestoreService, unwrap
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
-from blackstart.model.fault_parameters import Value, number
-from blackstart.model.guest_ids import name_of_oom_killed_guest
-from blackstart.model.guest_tools import TOOLS
-from blackstart.model.hosting import has_guests
-from blackstart.model.oom import killed_cgroup
-from blackstart.model.steps import Change, Undo
-from blackstart.model.subjects import subjects_on
-from blackstart.model.text import join_first
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.parameters import Value, number
+from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hosts.oom import killed_cgroup
+from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
+from blackstart.model.hypervisors.guest_tools import TOOLS
+from blackstart.model.outages.subjects import subjects_on
+from blackstart.model.site.hosting import has_guests
+from blackstart.model.values.text import join_first
 from blackstart.pace import paced
 
 U = TypeVar("U", bound=Undo)

@@ -15,8 +15,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.steps import Change, Simulated, Undo
-from blackstart.model.undo import EndOwnUnit
+from blackstart.model.faults.steps import Change, Simulated, Undo
+from blackstart.model.faults.undo import EndOwnUnit
 
 FILL_BOUND_S = 600
 OwnPath = Annotated[str, Field(pattern=r"^/run/blackstart/[a-z0-9-]{1,60}$")]

@@ -15,10 +15,10 @@ from blackstart.drills.faults.memory_fill import COUNT_GUESTS
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.guest_ids import matches_kernel_log_id
-from blackstart.model.guest_tools import GuestId
-from blackstart.model.oom import killed_guest
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hosts.oom import killed_guest
+from blackstart.model.hypervisors.guest_ids import matches_kernel_log_id
+from blackstart.model.hypervisors.guest_tools import GuestId
 from blackstart.pace import paced
 
 # --- Detection of userspace OOM killers.

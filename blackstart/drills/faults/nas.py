@@ -33,14 +33,14 @@ from blackstart.drills.faults.nas_exports import Unexport
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.client_mounts import READ_TABLE
-from blackstart.model.fault_parameters import PROTOCOLS, Value
-from blackstart.model.inventory import NfsMount
-from blackstart.model.mount_answer import PORTS, MountAnswer, MountState
-from blackstart.model.steps import Answers, Change, Export, Undo
-from blackstart.model.strength import RealEvent, Requirement
-from blackstart.model.subjects import mounts_to_probe, subject
-from blackstart.model.undo import DropTable, OwnTable
+from blackstart.model.faults.parameters import PROTOCOLS, Value
+from blackstart.model.faults.steps import Answers, Change, Export, Undo
+from blackstart.model.faults.strength import RealEvent, Requirement
+from blackstart.model.faults.undo import DropTable, OwnTable
+from blackstart.model.hosts.client_mounts import READ_TABLE
+from blackstart.model.hosts.mount_probe import PORTS, MountAnswer, MountState
+from blackstart.model.outages.subjects import mounts_to_probe, subject
+from blackstart.model.site.inventory import NfsMount
 from blackstart.pace import paced
 
 BLOCKED_PORTS = {

@@ -11,14 +11,14 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.client_mounts import READ_TABLE, MountTable
-from blackstart.model.fault_parameters import DURATION, PROTOCOLS
-from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.mount_answer import MountAnswer, mount_probe_command, parse_mount_probe
-from blackstart.model.quantities import format_duration
-from blackstart.model.steps import Simulated
-from blackstart.model.strength import Requirement, duration_beyond
-from blackstart.model.subjects import AT_ONCE, subject
+from blackstart.model.faults.parameters import DURATION, PROTOCOLS
+from blackstart.model.faults.steps import Simulated
+from blackstart.model.faults.strength import Requirement, duration_beyond
+from blackstart.model.hosts.client_mounts import READ_TABLE, MountTable
+from blackstart.model.hosts.mount_probe import MountAnswer, mount_probe_command, parse_mount_probe
+from blackstart.model.outages.subjects import AT_ONCE, subject
+from blackstart.model.site.inventory import Inventory, NfsMount
+from blackstart.model.values.durations import format_duration
 from blackstart.pace import paced_seconds
 
 PROBE_S = paced_seconds(3)

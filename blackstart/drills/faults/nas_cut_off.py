@@ -19,12 +19,12 @@ from blackstart.drills.faults.nas import NasFault
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values
-from blackstart.model.deadman import HOME
-from blackstart.model.inventory import NfsMount
-from blackstart.model.mount_answer import PORTS, MountState
-from blackstart.model.steps import Answers, Change, Simulated, Undo
-from blackstart.model.subjects import mounts_to_probe
-from blackstart.model.undo import DropTable, OwnTable
+from blackstart.model.faults.deadman import HOME
+from blackstart.model.faults.steps import Answers, Change, Simulated, Undo
+from blackstart.model.faults.undo import DropTable, OwnTable
+from blackstart.model.hosts.mount_probe import PORTS, MountState
+from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.site.inventory import NfsMount
 
 MOUNTED = (
     f'echo "$HOME"; findmnt --json --list --types {",".join(PROTOCOL_OF_TYPE)} '

@@ -9,8 +9,8 @@ from blackstart.drills.faults.units import stop_steps_for_unit
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks
-from blackstart.model.changes import StopUnit
-from blackstart.model.steps import Answers, Simulated
+from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.steps import Answers, Simulated
 
 NFS_UNITS = ("nfs-server.service", "nfs-kernel-server.service")
 SMB_UNITS = ("smbd.service", "smb.service", "ksmbd.service")

@@ -15,9 +15,9 @@ from blackstart.drills.faults.planned_undo import PlannedUndo
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.changes import undo_of
-from blackstart.model.deadman import FIRED
-from blackstart.model.steps import Change
+from blackstart.model.faults.changes import undo_of
+from blackstart.model.faults.deadman import FIRED
+from blackstart.model.faults.steps import Change
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import parse_properties
-from blackstart.model.service_target import ServiceKind
-from blackstart.model.undo import ENGINE_RUNS
+from blackstart.model.faults.service_target import ServiceKind
+from blackstart.model.faults.undo import ENGINE_RUNS
 from blackstart.pace import paced
 
 READ_TIMEOUT_S = paced(15.0)

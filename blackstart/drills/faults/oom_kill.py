@@ -58,10 +58,10 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.cgroups import locate
 from blackstart.linux.virtualisation import SHARES_KERNEL
-from blackstart.model.network_changes import is_network_unit
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.steps import Change, Undo
-from blackstart.model.undo import EndOwnUnit, StartUnit
+from blackstart.model.faults.network_changes import is_network_unit
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.undo import EndOwnUnit, StartUnit
 from blackstart.pace import paced
 
 _SH = ShellFile(__file__)

@@ -22,7 +22,7 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import quote_units
-from blackstart.model.steps import Undo
+from blackstart.model.faults.steps import Undo
 from blackstart.pace import paced
 
 _SH = ShellFile(__file__)

@@ -21,8 +21,8 @@ from blackstart.errors import Rejected
 from blackstart.linux.cgroups import locate
 from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SHARES_KERNEL
-from blackstart.model.steps import PATIENCE_S, Undo
-from blackstart.model.undo import ENGINE_RUNS, Unit
+from blackstart.model.faults.steps import PATIENCE_S, Undo
+from blackstart.model.faults.undo import ENGINE_RUNS, Unit
 from blackstart.pace import paced
 
 LOOK_TIMEOUT_S = paced(60.0)

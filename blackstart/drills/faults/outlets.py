@@ -10,8 +10,8 @@ from blackstart.drills.faults.boot_state import try_read_boot
 from blackstart.drivers.base import PowerControl, PowerState, Site
 from blackstart.drivers.switches.base import Switch, switch_of
 from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
-from blackstart.model.power_switch import PowerSwitch
-from blackstart.model.readiness import PowerOnSetting
+from blackstart.model.site.power_switch import PowerSwitch
+from blackstart.model.snapshots.readiness import PowerOnSetting
 
 SWITCHES = "switches"
 """The plan parameter that maps each node with a power switch to the identity of that switch."""

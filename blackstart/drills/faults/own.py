@@ -16,10 +16,10 @@ from pydantic import ValidationError
 from blackstart.drills.faults.base import FaultPlan, Proof, poll_until_proven
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.drivers.base import Site
-from blackstart.model.changes import RunOwn
-from blackstart.model.fault_parameters import DURATION
-from blackstart.model.fault_table import FaultKind, Kind, add
-from blackstart.model.steps import Change
+from blackstart.model.faults.changes import RunOwn
+from blackstart.model.faults.parameters import DURATION
+from blackstart.model.faults.steps import Change
+from blackstart.model.faults.table import FaultKind, Kind, add
 from blackstart.pace import paced
 
 BITE_S = paced(60.0)

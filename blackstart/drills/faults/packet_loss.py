@@ -20,9 +20,9 @@ from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
-from blackstart.model.fault_parameters import Value, number
-from blackstart.model.steps import ANY, Answers, Change, Simulated, Undo
-from blackstart.model.undo import DropTable, OwnTable
+from blackstart.model.faults.parameters import Value, number
+from blackstart.model.faults.steps import ANY, Answers, Change, Simulated, Undo
+from blackstart.model.faults.undo import DropTable, OwnTable
 from blackstart.pace import paced
 
 MOST_PERCENT, MOST_DELAY_MS = 50, 1000

@@ -12,7 +12,7 @@ from blackstart.drills.faults.restore.status import describe_unrestored, read_st
 from blackstart.drills.faults.restore.steps import RestoreService, restore_steps, unwrap
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.undo import START_BOUND_S, Undo
+from blackstart.model.faults.undo import START_BOUND_S, Undo
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 

@@ -18,9 +18,14 @@ from blackstart.drills.preconditions.power import advice_for
 from blackstart.drivers.base import PracticeUps, Site
 from blackstart.drivers.bounded import observe
 from blackstart.errors import Rejected, scenario_error
-from blackstart.model.power_history import Outcome, PowerStep, check_history, describe_power_history
-from blackstart.model.practice_ups import Course, Order, Traits
-from blackstart.model.subjects import subject
+from blackstart.model.faults.practice_ups import Course, Order, Traits
+from blackstart.model.outages.power_history import (
+    Outcome,
+    PowerStep,
+    check_history,
+    describe_power_history,
+)
+from blackstart.model.outages.subjects import subject
 from blackstart.pace import paced
 from blackstart.predict.power.play import play
 from blackstart.predict.power.setup import build_power_setup

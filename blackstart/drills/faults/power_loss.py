@@ -14,7 +14,7 @@ from blackstart.drills.faults.boot_state import try_read_boot
 from blackstart.drills.faults.outlets import MAINS_KINDS, Outlet
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
-from blackstart.model.reasons import Reason
+from blackstart.model.results.reasons import Reason
 from blackstart.pace import paced
 
 POLL_S = 2.0

@@ -16,7 +16,7 @@ from blackstart.drills.faults.image_sync import BootImageSync
 from blackstart.drills.faults.memory import MemoryShare, fill_memory
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.fault_parameters import Value, number
+from blackstart.model.faults.parameters import Value, number
 
 
 @dataclass(frozen=True)

@@ -32,7 +32,7 @@ from blackstart.drills.faults.switched_cut import SwitchedCut
 from blackstart.drivers.base import Site
 from blackstart.drivers.switches.base import CYCLE_S
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.fault_parameters import Value, number
+from blackstart.model.faults.parameters import Value, number
 
 __all__ = [
     "BITE_WINDOW_S",

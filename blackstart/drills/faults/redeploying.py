@@ -22,10 +22,10 @@ from ruamel.yaml.error import YAMLError
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.host_docker import compose_inspect_script
-from blackstart.model.inventory import ComposeProject
-from blackstart.model.text import join_first
-from blackstart.model.undo import Redeploy
+from blackstart.model.faults.undo import Redeploy
+from blackstart.model.hosts.docker import compose_inspect_script
+from blackstart.model.site.inventory import ComposeProject
+from blackstart.model.values.text import join_first
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 

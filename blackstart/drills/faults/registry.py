@@ -8,8 +8,8 @@ from pkgutil import resolve_name
 from blackstart.drills.faults.base import FaultPlan, Reverter
 from blackstart.drills.faults.planned_undo import PlannedUndo
 from blackstart.drills.faults.steps import read_change
-from blackstart.model.fault_table import kind_of
-from blackstart.model.steps import Change
+from blackstart.model.faults.steps import Change
+from blackstart.model.faults.table import kind_of
 
 
 def changes_of(plan: FaultPlan) -> tuple[Change, ...]:

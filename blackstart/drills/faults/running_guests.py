@@ -11,11 +11,11 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import Rejected
-from blackstart.model.guest_ids import hypervisor_of
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.guest_tools import TOOLS, GuestId, Tool
-from blackstart.model.inventory import Inventory
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.guest_ids import hypervisor_of
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 
 LOOK_TIMEOUT_S = paced(30.0)

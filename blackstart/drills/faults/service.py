@@ -27,16 +27,16 @@ from blackstart.drills.faults.units import (
 from blackstart.drivers.base import Site
 from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import Rejected
-from blackstart.model.changes import RestartUnit, StopUnit
-from blackstart.model.guest_ids import libvirt_connection_of
-from blackstart.model.service_units import (
+from blackstart.model.faults.changes import RestartUnit, StopUnit
+from blackstart.model.faults.steps import Change
+from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
     LIBVIRT_UNITS,
     MAAS_SNAP,
     MAAS_UNITS,
 )
-from blackstart.model.steps import Change
-from blackstart.model.subjects import host_of_subject, subjects_of
+from blackstart.model.hypervisors.guest_ids import libvirt_connection_of
+from blackstart.model.outages.subjects import host_of_subject, subjects_of
 from blackstart.pace import paced
 
 BITE_S = paced(90.0)

@@ -9,7 +9,7 @@ from blackstart.drills.faults.base import SERVICE, FaultPlan
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drivers.base import Site
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.observe.services import names
 
 _NETWORK = f"{names.PROTECTED[names.NETWORK]}|{names.PROTECTED[names.TUNNEL]}"

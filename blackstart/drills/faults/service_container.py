@@ -23,8 +23,8 @@ from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.service_base import OneServiceFault
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.steps import Change
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.steps import Change
 from blackstart.pace import paced
 
 EFFECT_S = paced(30.0)

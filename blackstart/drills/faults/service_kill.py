@@ -22,8 +22,8 @@ from blackstart.drills.faults.units import (
 )
 from blackstart.drivers.base import Site
 from blackstart.errors import scenario_error
-from blackstart.model.steps import Change, Simulated
-from blackstart.model.undo import unit_argument
+from blackstart.model.faults.steps import Change, Simulated
+from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
 
 EFFECT_S = paced(30.0)

@@ -18,7 +18,7 @@ from blackstart.drills.faults.service_reference import SafeName
 from blackstart.drivers.base import Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Rejected
-from blackstart.model.service_target import ServiceKind
+from blackstart.model.faults.service_target import ServiceKind
 from blackstart.pace import paced
 
 _SH = ShellFile(__file__)

@@ -8,8 +8,8 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.linux.systemd import quote_units
-from blackstart.model.service_target import Manager, service_key
-from blackstart.model.undo import ENGINE_RUNS
+from blackstart.model.faults.service_target import Manager, service_key
+from blackstart.model.faults.undo import ENGINE_RUNS
 
 SafeName = Annotated[str, Field(pattern=r"^[A-Za-z0-9@._:\\-]{1,255}$")]
 _LABELS = {"systemd": "{}", "docker": "the container {}", "podman": "the Podman container {}"}

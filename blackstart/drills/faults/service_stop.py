@@ -20,7 +20,7 @@ from blackstart.drills.faults.units import (
     stop_steps_for_unit,
 )
 from blackstart.drivers.base import Site
-from blackstart.model.steps import Change
+from blackstart.model.faults.steps import Change
 from blackstart.observe.hoststate.changes import join_first_names
 
 

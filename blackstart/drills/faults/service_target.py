@@ -24,7 +24,7 @@ from blackstart.drills.faults.service_unit import UnitKill, UnitRestart, UnitSto
 from blackstart.drills.faults.unit_steps import KillUnit, RestartUnitChain
 from blackstart.drills.faults.units import full_unit_names
 from blackstart.errors import scenario_error
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.service_target import ServiceTarget
 
 RETURN_S = 60.0
 

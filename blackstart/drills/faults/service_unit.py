@@ -18,10 +18,10 @@ from blackstart.drills.faults.units import (
 )
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.model.changes import StopUnit
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.steps import Change
-from blackstart.model.undo import unit_argument
+from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.steps import Change
+from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
 
 

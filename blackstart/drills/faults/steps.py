@@ -16,10 +16,10 @@ from typing import Annotated, Any
 
 from pydantic import Field, TypeAdapter
 
-from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
-from blackstart.model.fault_table import SHIPPED
-from blackstart.model.steps import Answers, Change, Step, Undo
-from blackstart.model.undo import Redeploy, StartGuest, StartUnit, UndoOwn
+from blackstart.model.faults.changes import RestartUnit, RunOwn, StopGuest, StopUnit
+from blackstart.model.faults.steps import Answers, Change, Step, Undo
+from blackstart.model.faults.table import SHIPPED
+from blackstart.model.faults.undo import Redeploy, StartGuest, StartUnit, UndoOwn
 
 SHARED: tuple[type[Step], ...] = (
     *(StopUnit, RestartUnit, StartUnit),

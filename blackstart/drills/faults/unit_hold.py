@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import Literal
 
-from blackstart.model.network_changes import is_network_unit
-from blackstart.model.steps import Answers, Change, Undo
-from blackstart.model.undo import Unit, unit_argument
+from blackstart.model.faults.network_changes import is_network_unit
+from blackstart.model.faults.steps import Answers, Change, Undo
+from blackstart.model.faults.undo import Unit, unit_argument
 
 LIST_EDITED_UNITS = (
     "shown=$(systemctl show --property=Id,NeedDaemonReload,Transient '*') && "

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Literal
 
-from blackstart.model.changes import RestartUnit
-from blackstart.model.network_changes import is_network_unit
-from blackstart.model.steps import PATIENCE_S, Change, Simulated, Undo
-from blackstart.model.undo import StartUnit, Unit, unit_argument
+from blackstart.model.faults.changes import RestartUnit
+from blackstart.model.faults.network_changes import is_network_unit
+from blackstart.model.faults.steps import PATIENCE_S, Change, Simulated, Undo
+from blackstart.model.faults.undo import StartUnit, Unit, unit_argument
 
 
 def kill_command(unit: str) -> str:

@@ -11,8 +11,8 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.systemd import listed_units, parse_blocks
-from blackstart.model.changes import RestartUnit, StopUnit
-from blackstart.model.undo import Unit, unit_argument
+from blackstart.model.faults.changes import RestartUnit, StopUnit
+from blackstart.model.faults.undo import Unit, unit_argument
 
 UNIT_TYPES = frozenset(
     {"service", "socket", "timer", "mount", "scope"}

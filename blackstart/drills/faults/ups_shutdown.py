@@ -29,7 +29,7 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable, scenario_error
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
 from blackstart.pace import paced
 
 NAME = "ups-shutdown"

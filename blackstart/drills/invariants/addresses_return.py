@@ -12,17 +12,17 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.dhcp_clients import ClientRecord, NicAddress
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import (
+from blackstart.model.network.dhcp_clients import ClientRecord, NicAddress
+from blackstart.model.outages.samples import (
     Outage,
     Series,
     longest_silence_s,
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.model.subjects import subject
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.outages.subjects import subject
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.pace import paced
 
 NAME = "addresses-return"

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
-from blackstart.model.dhcp_assignments import lost_addresses
-from blackstart.model.differences import tolerated_paths
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.families import format_addresses, same_family_addresses
-from blackstart.model.inventory import Guest, Inventory
-from blackstart.model.virtual_addresses import without_virtual
+from blackstart.model.network.dhcp_assignments import lost_addresses
+from blackstart.model.site.inventory import Guest, Inventory
+from blackstart.model.site.virtual_addresses import without_virtual
+from blackstart.model.snapshots.differences import tolerated_paths
+from blackstart.model.snapshots.facts import Observed, SiteFacts
+from blackstart.model.values.ip_addresses import format_addresses, same_family_addresses
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings
-from blackstart.model.quantities import format_duration_compact, parse_duration
-from blackstart.model.verdict import Judgement
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.values.durations import format_duration_compact, parse_duration
 
 
 @dataclass(frozen=True, slots=True)

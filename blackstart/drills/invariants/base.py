@@ -10,12 +10,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
-from blackstart.model.facts import SiteFacts
-from blackstart.model.host_comparison import HostComparison
-from blackstart.model.inventory import Inventory
-from blackstart.model.monitor_results import Alerting
-from blackstart.model.samples import Series
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.samples import Series
+from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.results.monitor_results import Alerting
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 
 
 @dataclass(frozen=True, slots=True)

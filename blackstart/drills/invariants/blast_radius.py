@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.hosting import dhcp_hosts
-from blackstart.model.inventory import Inventory
-from blackstart.model.samples import Outage, Series, longest_silence_s, outages
-from blackstart.model.subjects import host_of_subject
+from blackstart.model.outages.samples import Outage, Series, longest_silence_s, outages
+from blackstart.model.outages.subjects import host_of_subject
+from blackstart.model.site.hosting import dhcp_hosts
+from blackstart.model.site.inventory import Inventory
 
 HICCUP_S = 10.0
 """Seconds for which a busy host may fail to respond without that counting as an outage."""

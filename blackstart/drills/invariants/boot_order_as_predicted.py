@@ -11,16 +11,16 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, nothing_to_judge
-from blackstart.model.boot_graph import (
+from blackstart.model.outages.boot_graph import (
     SEEN,
     BootGraph,
     BootGraphPartKind,
     time_dependencies_are_met,
 )
-from blackstart.model.boot_schedule import BootPrediction, Expected
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Series, longest_silence_s, why_samples_are_unreliable
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.boot_schedule import BootPrediction, Expected
+from blackstart.model.outages.samples import Series, longest_silence_s, why_samples_are_unreliable
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.values.durations import format_duration
 
 FACTOR, GRACE_S = 2.0, 60.0
 """A boot matches the prediction up to this multiple of its time plus these seconds. Boot speed

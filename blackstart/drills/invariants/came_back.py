@@ -6,15 +6,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
 
-from blackstart.model.fixes import (
+from blackstart.model.hosts.races import LostRace
+from blackstart.model.results.fixes import (
     append_fix,
 )
-from blackstart.model.host_comparison import HostComparison
-from blackstart.model.inventory import Inventory
-from blackstart.model.monitor_results import MonitorResults
-from blackstart.model.races import LostRace
-from blackstart.model.sudo import for_login_of
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.host_comparison import HostComparison
+from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.results.sudo import for_login_of
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.assessment import Assessment, ItemResult, assess
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import Rules, rules_for

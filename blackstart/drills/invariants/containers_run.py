@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
-from blackstart.model.facts import ABSENT, ComposeFacts, Container
-from blackstart.model.inventory import ComposeProject, Inventory
+from blackstart.model.site.inventory import ComposeProject, Inventory
+from blackstart.model.snapshots.facts import ABSENT, ComposeFacts, Container
 
 
 @dataclass(frozen=True, slots=True)

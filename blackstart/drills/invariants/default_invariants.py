@@ -23,7 +23,7 @@ from blackstart.drills.invariants.reservations_kept import reservations_kept
 from blackstart.drills.invariants.services_answer import services_answer
 from blackstart.drills.invariants.virtual_addresses_held import virtual_addresses_held
 from blackstart.errors import scenario_error
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 USAGE = "pass the inventory: default_invariants(drill.inventory)"
 

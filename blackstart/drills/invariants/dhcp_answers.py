@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.inventory import DhcpServer, Inventory
-from blackstart.model.subjects import subject
+from blackstart.model.outages.subjects import subject
+from blackstart.model.site.inventory import DhcpServer, Inventory
 
 
 @dataclass(frozen=True, slots=True)

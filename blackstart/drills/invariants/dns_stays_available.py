@@ -11,12 +11,12 @@ from dataclasses import dataclass, replace
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, nothing_to_judge
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.hosting import other_name_servers
-from blackstart.model.inventory import Dns, NameServer
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Series
-from blackstart.model.subjects import subject
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.samples import Series
+from blackstart.model.outages.subjects import subject
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.hosting import other_name_servers
+from blackstart.model.site.inventory import Dns, NameServer
+from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)

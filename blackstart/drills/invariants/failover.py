@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
-from blackstart.model.cluster import Cluster, Health, Member, Resource
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Sample, Series, longest_silence_s, outages
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.outages.samples import Sample, Series, longest_silence_s, outages
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, join_names
 
 NAME = "failover"

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, Generic, TypeVar
 
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.model.facts import Observed
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed
 
 T = TypeVar("T")
 

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, nothing_to_judge
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.inventory import Guest
-from blackstart.model.subjects import subject
-from blackstart.model.verdict import Judgement
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.outages.subjects import subject
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.inventory import Guest
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from blackstart.model import facts
-from blackstart.model.differences import NOTHING, Difference
-from blackstart.model.observed import Observed
+from blackstart.model.snapshots import facts
+from blackstart.model.snapshots.differences import NOTHING, Difference
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState, Interface, Mount, Unit, Units
 from blackstart.observe.hoststate.subjects.mounts import KERNEL_NAME, is_lasting_mount

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, nothing_to_judge
-from blackstart.model.facts import SiteFacts
-from blackstart.model.k3s_facts import K3sNode, K3sServer
-from blackstart.model.observed import Observed
-from blackstart.model.verdict import Judgement
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.k3s_facts import K3sNode, K3sServer
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import etcd
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import MAAS_API, maas_budget_s
+from blackstart.model.outages.subjects import MAAS_API, maas_budget_s
+from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)

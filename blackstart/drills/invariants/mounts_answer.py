@@ -13,10 +13,10 @@ from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
 from blackstart.linux.mounts import SMB_TYPES
-from blackstart.model.facts import Mount
-from blackstart.model.families import canonical_address
-from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.subjects import mounts_to_probe, subject
+from blackstart.model.outages.subjects import mounts_to_probe, subject
+from blackstart.model.site.inventory import Inventory, NfsMount
+from blackstart.model.snapshots.facts import Mount
+from blackstart.model.values.ip_addresses import canonical_address
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.differences import tolerates
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.families import format_addresses
-from blackstart.model.inventory import Inventory, NameServer
-from blackstart.model.ipv6_records import compare_records
-from blackstart.model.subjects import subject
+from blackstart.model.network.ipv6_records import compare_records
+from blackstart.model.outages.subjects import subject
+from blackstart.model.site.inventory import Inventory, NameServer
+from blackstart.model.snapshots.differences import tolerates
+from blackstart.model.snapshots.facts import Observed, SiteFacts
+from blackstart.model.values.ip_addresses import format_addresses
 
 
 @dataclass(frozen=True, slots=True)

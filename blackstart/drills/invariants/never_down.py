@@ -13,10 +13,8 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings
-from blackstart.model.fault_table import kind_of
-from blackstart.model.inventory import NeverDown
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import (
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.samples import (
     Sample,
     Series,
     certain_downtime_periods,
@@ -25,7 +23,9 @@ from blackstart.model.samples import (
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.model.verdict import Judgement
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.inventory import NeverDown
+from blackstart.model.values.durations import format_duration
 
 Stretch = tuple[float, float]
 """A time interval: its start and end in seconds on the drill's clock."""

@@ -12,11 +12,11 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
-from blackstart.model.facts import HostFacts
-from blackstart.model.guest_ids import name_of_oom_killed_guest
-from blackstart.model.hosting import maas_hosts
-from blackstart.model.inventory import Inventory
-from blackstart.model.oom import OOM_KILL, killed_guest
+from blackstart.model.hosts.oom import OOM_KILL, killed_guest
+from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
+from blackstart.model.site.hosting import maas_hosts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import HostFacts
 
 
 @dataclass(frozen=True, slots=True)

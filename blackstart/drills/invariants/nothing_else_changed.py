@@ -13,19 +13,19 @@ from datetime import date
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings
 from blackstart.drills.invariants.host_facts import host_differences
-from blackstart.model.closed import is_nas_without_login
-from blackstart.model.differences import (
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.subjects import subject
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.virtual_addresses import without_virtual
+from blackstart.model.site.without_ssh import is_nas_without_login
+from blackstart.model.snapshots.differences import (
     Difference,
     compare,
     describe_uncompared_facts,
     find_expired_tolerance,
     unexpected_differences,
 )
-from blackstart.model.fault_table import kind_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import subject
-from blackstart.model.verdict import Judgement
-from blackstart.model.virtual_addresses import without_virtual
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,14 +13,14 @@ from dataclasses import dataclass, replace
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.blast_radius import is_in_blast_radius, longest_outage
 from blackstart.drills.invariants.findings import Findings
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import (
+from blackstart.model.outages.samples import (
     Outage,
     Series,
     healthy_since,
     longest_silence_s,
     why_samples_are_unreliable,
 )
+from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
-from blackstart.model.address_rows import non_maas_dhcp_servers
-from blackstart.model.dhcp_assignments import fixed_addresses, lost_addresses
-from blackstart.model.differences import tolerated_paths
-from blackstart.model.inventory import Inventory
+from blackstart.model.network.address_rows import non_maas_dhcp_servers
+from blackstart.model.network.dhcp_assignments import fixed_addresses, lost_addresses
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.differences import tolerated_paths
 
 
 @dataclass(frozen=True, slots=True)

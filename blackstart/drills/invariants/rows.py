@@ -16,11 +16,11 @@ from blackstart.drills.invariants.containers_run import ContainersRun
 from blackstart.drills.invariants.findings import explain_missing_targets
 from blackstart.drills.invariants.guests_boot import GuestsBoot
 from blackstart.drills.invariants.names_resolve import NamesResolve
-from blackstart.model.coverage import Coverage, count_items
-from blackstart.model.inventory import Inventory
-from blackstart.model.questions import ON_HOST, ROW_INVARIANTS, Missing, Question
-from blackstart.model.text import join_first
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.results.coverage import Coverage, count_items
+from blackstart.model.results.questions import ON_HOST, ROW_INVARIANTS, Missing, Question
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.text import join_first
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.questions import question_of_kind

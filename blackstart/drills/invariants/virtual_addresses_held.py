@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import Findings, ForEachDeclared
-from blackstart.model.cluster import Cluster
-from blackstart.model.inventory import Inventory, VirtualAddress
-from blackstart.model.virtual_addresses import reported_addresses
+from blackstart.model.site.inventory import Inventory, VirtualAddress
+from blackstart.model.site.virtual_addresses import reported_addresses
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.clusters.kinds.floating_address import declared_cluster
 from blackstart.observe.clusters.rules import is_damaged
 

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from blackstart.drills.preconditions.problem import Effect, Problem
 from blackstart.drills.preconditions.reach import Reach
 from blackstart.drills.preconditions.work import CONSOLES
-from blackstart.model.circumstances import RunningTask
-from blackstart.model.facts import SiteFacts
-from blackstart.model.guest_ids import guest_id_and_tool
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.precondition_facts import RunningTask
 
 
 def lock_problems(

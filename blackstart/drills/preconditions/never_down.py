@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.drills.preconditions.problem import Effect, Problem
-from blackstart.model.cluster import Health, Member
-from blackstart.model.facts import SiteFacts
-from blackstart.model.impact import Impact
+from blackstart.model.outages.impact import Impact
+from blackstart.model.snapshots.cluster import Health, Member
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds.declared_group import observe_members
 from blackstart.observe.clusters.rules import join_names
 

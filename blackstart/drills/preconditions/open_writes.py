@@ -8,10 +8,8 @@ from functools import cached_property
 from ipaddress import ip_address
 from pathlib import PurePosixPath
 
-from blackstart.model.address_map import address_map
-from blackstart.model.fault_table import ShareScope
-from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.open_writes import (
+from blackstart.model.faults.table import ShareScope
+from blackstart.model.hosts.open_writes import (
     HostWrites,
     NfsExport,
     OpenFile,
@@ -21,6 +19,8 @@ from blackstart.model.open_writes import (
     ShareProtocol,
     Traffic,
 )
+from blackstart.model.network.address_map import address_map
+from blackstart.model.site.inventory import Inventory, NfsMount
 
 MAX_HARD_WAIT_S = 20.0
 """The longest duration of an outage that a hard mount is trusted to hide."""

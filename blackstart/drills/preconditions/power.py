@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.preconditions.problem import Effect, Problem, unreadable
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_power import WatchedUps
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.ups_status import ups_queries, without_false_discharge
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.power import WatchedUps
+from blackstart.model.hosts.ups_status import ups_queries, without_false_discharge
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 
 _ON_MAINS = frozenset({"OL", "ONLINE"})
 """The status words of NUT and apcupsd that mean "on mains power"."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Any
 
-from blackstart.model.cause import Cause
-from blackstart.model.observed import Observed, Record
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed, Record
 
 
 class Effect(StrEnum):

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.model.address_map import address_map
-from blackstart.model.facts import SiteFacts
-from blackstart.model.families import canonical_address
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.impact import Impact
-from blackstart.model.mounting import server_in
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.subjects import mounts_to_probe
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.fstab import server_in
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.network.address_map import address_map
+from blackstart.model.outages.impact import Impact
+from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.ip_addresses import canonical_address
 
 _REPLICATED = ("ceph", "rbd", "gluster")
 """Parts of the types of mounts and storages that survive the loss of one server."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.drills.preconditions.problem import Effect, Problem, unreadable
-from blackstart.model.circumstances import StorageHealth, Store
-from blackstart.model.observed import Observed
+from blackstart.model.snapshots.precondition_facts import StorageHealth, Store
+from blackstart.model.values.observed import Observed
 
 
 def storage_problems(

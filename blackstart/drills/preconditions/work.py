@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from blackstart.drills.preconditions.problem import Effect, Problem, unreadable
 from blackstart.drills.preconditions.reach import Reach
-from blackstart.model.circumstances import MIGRATIONS, RunningTask, Work, WorkKind
-from blackstart.model.observed import Observed
+from blackstart.model.snapshots.precondition_facts import MIGRATIONS, RunningTask, Work, WorkKind
+from blackstart.model.values.observed import Observed
 
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 """Open consoles, which the API lists as tasks although no work is going on."""

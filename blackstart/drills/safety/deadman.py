@@ -17,8 +17,8 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.base import Clock, CommandRunner, DeadManControl
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.deadman import FIRED, HOME, RUN, START_RECORDS, UNIT_PREFIX, DeadMan
-from blackstart.model.undo import Undo
+from blackstart.model.faults.deadman import FIRED, HOME, RUN, START_RECORDS, UNIT_PREFIX, DeadMan
+from blackstart.model.faults.undo import Undo
 from blackstart.pace import paced, paced_seconds
 
 UNITS = "/etc/systemd/system"

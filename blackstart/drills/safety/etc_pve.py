@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.sections import require_outputs, run, shell_section
 from blackstart.errors import DriverError, Refusal, Rejected
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.pace import paced
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.runtime.redaction import redact_config_lines

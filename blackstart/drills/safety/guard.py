@@ -43,7 +43,7 @@ from blackstart.drills.safety.guards.undeclared import WithUndeclaredGuests
 from blackstart.drills.safety.guards.upkeep import NothingAtWork, OnMains, StorageSound
 from blackstart.drills.safety.guards.witness import Witnessed
 from blackstart.errors import DriverError, UsageError
-from blackstart.model.document import did_you_mean
+from blackstart.model.site.document import did_you_mean
 
 __all__ = [
     "GUARDS",

@@ -17,7 +17,7 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.errors import JournalError
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.permissions import private_directory, private_file, sync_directory
 from blackstart.runtime.redaction import without_secrets
 

@@ -25,7 +25,7 @@ from blackstart.drills.safety.open_drills import (
     unregister_open_drill,
 )
 from blackstart.errors import JournalError
-from blackstart.model.fault_table import faults
+from blackstart.model.faults.table import faults
 
 PLANNED = "fault.planned"
 CLOSED = "fault.closed"

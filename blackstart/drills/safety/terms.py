@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Final, Literal, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.model.fault_parameters import Value
-from blackstart.model.finding import Finding
+from blackstart.model.faults.parameters import Value
+from blackstart.model.results.finding import Finding
 from blackstart.predict.forecast.model import PastDrill
 
 AUTO: Final = "auto"

@@ -21,8 +21,8 @@ from ipaddress import IPv4Address
 
 from blackstart.drivers.bounded import call_with_timeout
 from blackstart.errors import Rejected, TimedOut, UsageError
-from blackstart.model.dhcp_facts import LeaseTrial
-from blackstart.model.observed import Observed
+from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 # --- Encoding and decoding of DHCP messages (RFC 2131, options of RFC 2132)

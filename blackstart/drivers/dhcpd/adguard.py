@@ -15,8 +15,8 @@ from typing import Any
 from blackstart.drivers.dhcpd.conf import Configuration
 from blackstart.drivers.dhcpd.files import Files
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import AddressRange, HostEntry, Lease
-from blackstart.model.families import family
+from blackstart.model.network.dhcp_facts import AddressRange, HostEntry, Lease
+from blackstart.model.values.ip_addresses import family
 
 USUAL = "/opt/AdGuardHome"
 """The default working directory, where the installer puts AdGuard Home."""

@@ -15,7 +15,7 @@ from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, Statement, parse_statements
 from blackstart.drivers.dhcpd.words import PARAMETERS
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import AddressRange, HostEntry
+from blackstart.model.network.dhcp_facts import AddressRange, HostEntry
 
 _CONTAINER_BLOCKS = frozenset({"group", "pool", "shared-network", "subnet"})
 # Blocks that cannot contain a host or an IPv4 range.

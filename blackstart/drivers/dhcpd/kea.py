@@ -14,7 +14,7 @@ from blackstart.drivers.dhcpd.conf import Configuration
 from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import AddressRange, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import AddressRange, HostEntry, Lease
 
 DATA = "/var/lib/kea"
 """The data directory of Kea's distribution packages."""

@@ -14,7 +14,7 @@ from blackstart.drivers.dhcpd import values
 from blackstart.drivers.dhcpd.grammar import Statement, parse_statements
 from blackstart.drivers.dhcpd.words import EXECUTABLE
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import FailoverState, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import FailoverState, HostEntry, Lease
 
 STATES = frozenset({"free", "active", "expired", "released", "abandoned", "reset", "backup"})
 _TIMES = frozenset({"starts", "ends", "tstp", "tsfp", "atsfp", "cltt"})

@@ -8,7 +8,7 @@ from ipaddress import AddressValueError, IPv4Address
 
 from blackstart.drivers.dhcpd.grammar import Statement
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import HostEntry
+from blackstart.model.network.dhcp_facts import HostEntry
 
 _HARDWARE_TYPES = ("ethernet", "token-ring", "fddi", "infiniband")
 _OCTETS = re.compile(r"[0-9a-f]{1,2}(:[0-9a-f]{1,2})*", re.IGNORECASE)

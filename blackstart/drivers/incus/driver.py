@@ -11,9 +11,9 @@ from blackstart.drivers.incus import guests
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import DriverError
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.host_survey import Domains
-from blackstart.model.incus_guests import (
+from blackstart.model.hosts.survey import Domains
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.hypervisors.incus_guests import (
     CLUSTERED,
     INCUS_DAEMON_UNIT,
     NO_ACCESS,
@@ -23,8 +23,8 @@ from blackstart.model.incus_guests import (
     ManagedNetwork,
     StoragePool,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_record
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_record
 
 _FIXES = {
     NOT_RUNNING: f"systemctl start {INCUS_DAEMON_UNIT}",

@@ -23,11 +23,10 @@ from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.incus.host import SURPRISES, describe_parse_error, normalize_status
 from blackstart.drivers.sections import SectionOutput, ShellFile, run, shell_section
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_ids import guest_id_and_tool, guests_on_hypervisor
-from blackstart.model.host_survey import Domains, DomainSeen
-from blackstart.model.incus_guests import (
+from blackstart.model.faults.undo import START_BOUND_S
+from blackstart.model.hosts.survey import Domains, DomainSeen
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, guests_on_hypervisor
+from blackstart.model.hypervisors.incus_guests import (
     DELAY,
     INCUS_CLI,
     MAY_ASK,
@@ -38,9 +37,15 @@ from blackstart.model.incus_guests import (
     is_instance_id,
     split_id,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
-from blackstart.model.undo import START_BOUND_S
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts
+from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.values.observed import (
+    Observed,
+    propagate_unknown,
+    unknown_fact,
+    unknown_record,
+)
 from blackstart.pace import paced
 
 WORKERS = 4

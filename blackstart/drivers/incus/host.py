@@ -24,8 +24,8 @@ from blackstart.drivers.sections import (
 )
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import listed_units, parse_blocks
-from blackstart.model.host_units import TRUENAS_MIDDLEWARE_UNIT
-from blackstart.model.incus_guests import (
+from blackstart.model.hosts.units import TRUENAS_MIDDLEWARE_UNIT
+from blackstart.model.hypervisors.incus_guests import (
     CLUSTERED,
     INCUS_AUTOSTART_KEY,
     INCUS_DAEMON_UNIT,
@@ -41,8 +41,8 @@ from blackstart.model.incus_guests import (
     ManagedNetwork,
     StoragePool,
 )
-from blackstart.model.observed import Observed, Record
-from blackstart.model.versions import is_version_at_least
+from blackstart.model.values.observed import Observed, Record
+from blackstart.model.values.versions import is_version_at_least
 from blackstart.pace import paced
 
 T = TypeVar("T")

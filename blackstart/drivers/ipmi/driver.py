@@ -26,7 +26,7 @@ from blackstart.errors import (
     UsageError,
     missing_dependency_error,
 )
-from blackstart.model.cause import Cause
+from blackstart.model.results.cause import Cause
 from blackstart.pace import paced
 from blackstart.runtime.redaction import redact
 

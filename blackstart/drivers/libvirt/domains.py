@@ -23,13 +23,12 @@ from blackstart.drivers.libvirt.needs import (
 )
 from blackstart.drivers.sections import Section, SectionOutput, ShellFile, run, shell_section
 from blackstart.errors import DriverError
-from blackstart.model.domain_needs import DomainRequirement
-from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_tools import safe_domain_name_or_uuid
-from blackstart.model.host_survey import Domains, DomainSeen
-from blackstart.model.libvirt_guests import CONNECTIONS, LXC, QEMU, TREES, Connection
-from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
-from blackstart.model.readiness import (
+from blackstart.model.hosts.survey import Domains, DomainSeen
+from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.guest_tools import safe_domain_name_or_uuid
+from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, LXC, QEMU, TREES, Connection
+from blackstart.model.snapshots.facts import GuestFacts
+from blackstart.model.snapshots.readiness import (
     Disk,
     DomainLogEvent,
     DomainLogEvents,
@@ -37,6 +36,12 @@ from blackstart.model.readiness import (
     LibvirtDomain,
     LibvirtFacts,
     LibvirtResource,
+)
+from blackstart.model.values.observed import (
+    Observed,
+    propagate_unknown,
+    unknown_fact,
+    unknown_record,
 )
 from blackstart.pace import paced
 

@@ -12,12 +12,12 @@ from blackstart.drivers.libvirt import domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.drivers.libvirt.needs import STATES
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.domain_needs import Kind
-from blackstart.model.guest_ids import guest_id_and_tool, libvirt_connection_of
-from blackstart.model.host_survey import Domains
-from blackstart.model.inventory import Inventory
-from blackstart.model.libvirt_guests import NOT_STARTED
-from blackstart.model.readiness import LibvirtFacts
+from blackstart.model.hosts.survey import Domains
+from blackstart.model.hypervisors.domain_needs import Kind
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, libvirt_connection_of
+from blackstart.model.hypervisors.libvirt_guests import NOT_STARTED
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import LibvirtFacts
 
 _FIXES = {
     domains.NO_VIRSH: "apt install libvirt-clients",

@@ -27,19 +27,19 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.sections import Section, SectionOutput, run, shell_section
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, Observed, unknown_record
-from blackstart.model.families import canonical_address
-from blackstart.model.guest_ids import (
+from blackstart.model.faults.undo import START_BOUND_S
+from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
     guests_on_hypervisor,
     libvirt_connection_of,
 )
-from blackstart.model.guest_tools import GuestId
-from blackstart.model.inventory import Inventory
-from blackstart.model.libvirt_guests import LXC, QEMU, TREES, Connection
-from blackstart.model.observed import propagate_unknown
-from blackstart.model.undo import START_BOUND_S
+from blackstart.model.hypervisors.guest_tools import GuestId
+from blackstart.model.hypervisors.libvirt_guests import LXC, QEMU, TREES, Connection
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
+from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.values.ip_addresses import canonical_address
+from blackstart.model.values.observed import propagate_unknown
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 

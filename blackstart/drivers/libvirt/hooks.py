@@ -12,9 +12,9 @@ from functools import cache
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import Section, SectionOutput, run, shell_section
 from blackstart.errors import Rejected
-from blackstart.model.libvirt_guests import QEMU, Connection
-from blackstart.model.observed import Observed
-from blackstart.model.readiness import Hook
+from blackstart.model.hypervisors.libvirt_guests import QEMU, Connection
+from blackstart.model.snapshots.readiness import Hook
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 LOOK_S = paced(10.0)

@@ -18,9 +18,9 @@ from posixpath import dirname
 from xml.etree.ElementTree import Element, ParseError, SubElement, fromstring, indent, tostring
 
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, Section, ShellFile, shell_section
-from blackstart.model.domain_needs import DomainRequirement, Kind
-from blackstart.model.libvirt_guests import Connection
-from blackstart.model.mounting import is_ip_address
+from blackstart.model.hosts.fstab import is_ip_address
+from blackstart.model.hypervisors.domain_needs import DomainRequirement, Kind
+from blackstart.model.hypervisors.libvirt_guests import Connection
 
 # --- The host resources that libvirt definitions refer to (formatdomain, formatnetwork)
 

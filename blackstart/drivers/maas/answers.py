@@ -14,7 +14,7 @@ from typing import Any, ParamSpec, TypeVar
 from pydantic import ValidationError
 
 from blackstart.errors import Rejected
-from blackstart.model.maas_facts import (
+from blackstart.model.network.maas_facts import (
     BootImage,
     DnsRecord,
     DynamicRange,

@@ -17,8 +17,7 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.maas import answers
 from blackstart.drivers.maas.api import CALL_S, NO_SUCH_ENDPOINT, MaasApi
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.cause import Cause
-from blackstart.model.maas_facts import (
+from blackstart.model.network.maas_facts import (
     BootImage,
     DynamicRange,
     MaasEvent,
@@ -28,7 +27,8 @@ from blackstart.model.maas_facts import (
     RackController,
     Reservation,
 )
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 

@@ -22,8 +22,7 @@ from blackstart.drivers.proxmox.answers import Json
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import ROOT
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_rights import (
+from blackstart.model.hypervisors.proxmox_privileges import (
     NO_ACCESS,
     PRIVILEGES,
     assign_role_command,
@@ -32,6 +31,7 @@ from blackstart.model.proxmox_rights import (
     remove_no_access_command,
     token_and_its_user,
 )
+from blackstart.model.values.observed import Observed
 
 _FORBIDDEN = re.compile(r"403 Permission check failed \((/[^,]*), ([A-Za-z.|]+)\)")
 

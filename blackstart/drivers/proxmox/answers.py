@@ -12,8 +12,7 @@ from typing import Any
 
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import Rejected
-from blackstart.model.circumstances import Vitals
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
     NodeCertificate,
     NodeMemory,
@@ -28,7 +27,8 @@ from blackstart.model.proxmox_facts import (
     ThinPool,
     Volume,
 )
-from blackstart.model.proxmox_facts import Mapping as DeviceMapping
+from blackstart.model.hypervisors.proxmox_facts import Mapping as DeviceMapping
+from blackstart.model.snapshots.precondition_facts import Vitals
 from blackstart.runtime.redaction import mask
 
 _NEVER_KEPT = frozenset(

@@ -16,9 +16,9 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.observed import Observed, propagate_unknown, unknown_fact
-from blackstart.model.proxmox_facts import StorageState, Volume
-from blackstart.model.restore_points import ArchivedConfig
+from blackstart.model.hypervisors.proxmox_facts import StorageState, Volume
+from blackstart.model.hypervisors.restore_points import ArchivedConfig
+from blackstart.model.values.observed import Observed, propagate_unknown, unknown_fact
 from blackstart.pace import paced
 
 WORKERS = 8

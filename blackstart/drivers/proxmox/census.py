@@ -18,9 +18,9 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.cluster import HA, RESOURCES, parse_ha_status
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.errors import DriverError
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.inventory import Inventory
-from blackstart.model.survey import GuestSeen
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.hypervisors.proxmox_survey import GuestSeen
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 
 LISTS_S = paced(40.0)

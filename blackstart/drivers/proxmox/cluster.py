@@ -26,7 +26,9 @@ from blackstart.drivers.proxmox.answers import (
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import prefetch
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.circumstances import (
+from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.snapshots.precondition_facts import (
     MIGRATIONS,
     Capacity,
     HighAvailability,
@@ -35,8 +37,6 @@ from blackstart.model.circumstances import (
     RunningTask,
     Store,
 )
-from blackstart.model.facts import Observed
-from blackstart.model.proxmox_facts import ClusterVotes
 
 RESOURCES = "cluster/resources"
 OPTIONS = "cluster/options"

@@ -33,9 +33,9 @@ from blackstart.drivers.reach import (
 )
 from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.guest_ids import guests_on_hypervisor, proxmox_cluster_members
-from blackstart.model.inventory import Inventory, ProxmoxAccess
-from blackstart.model.reach import Reach
+from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, proxmox_cluster_members
+from blackstart.model.results.reachability import Reach
+from blackstart.model.site.inventory import Inventory, ProxmoxAccess
 
 _NOT_READ_ONLY = "note that the role below also allows the token to delete disks and backups"
 

@@ -24,12 +24,12 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.cause import offline_node_cause
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, Observed, unknown_fact, unknown_record
-from blackstart.model.guest_tools import Kind
-from blackstart.model.inventory import Guest
-from blackstart.model.observed import propagate_unknown
+from blackstart.model.hypervisors.guest_tools import Kind
+from blackstart.model.results.cause import offline_node_cause
+from blackstart.model.site.inventory import Guest
+from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_fact, unknown_record
+from blackstart.model.snapshots.precondition_facts import Vitals
+from blackstart.model.values.observed import propagate_unknown
 from blackstart.pace import paced
 
 # --- Reading the facts of one guest from its node

@@ -21,16 +21,14 @@ from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError
-from blackstart.model.families import address_or_none
-from blackstart.model.guest_volumes import (
+from blackstart.model.hypervisors.guest_volumes import (
     GuestVolume,
     mapped_devices,
     pinned_machine_version,
     volid_without_template,
     volumes_opened_at_start,
 )
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
     GuestPlan,
     HypervisorFacts,
@@ -42,7 +40,9 @@ from blackstart.model.proxmox_facts import (
     offline_node_facts,
     unknown_proxmox_facts,
 )
-from blackstart.model.proxmox_rights import PRIVILEGES
+from blackstart.model.hypervisors.proxmox_privileges import PRIVILEGES
+from blackstart.model.values.ip_addresses import address_or_none
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 
 WORKERS = 8

@@ -28,7 +28,7 @@ from blackstart.drivers.proxmox.cluster import (
     parse_ha_status,
 )
 from blackstart.errors import Rejected
-from blackstart.model.proxmox_facts import Pool, ProxmoxGuest
+from blackstart.model.hypervisors.proxmox_facts import Pool, ProxmoxGuest
 
 BACKUP, UNCOVERED = "cluster/backup", "cluster/backup-info/not-backed-up"
 DEFINITIONS = "storage"

@@ -25,10 +25,16 @@ from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.facts import GuestFacts, unknown_record
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import ProxmoxGuest
-from blackstart.model.survey import BackupJob, GuestSeen, NodeSeen, StoreSeen, Survey
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxGuest
+from blackstart.model.hypervisors.proxmox_survey import (
+    BackupJob,
+    GuestSeen,
+    NodeSeen,
+    StoreSeen,
+    Survey,
+)
+from blackstart.model.snapshots.facts import GuestFacts, unknown_record
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 STATUS = "cluster/status"

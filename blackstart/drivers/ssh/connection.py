@@ -30,7 +30,7 @@ from blackstart.drivers.ssh.keys import KeyLogin
 from blackstart.drivers.ssh.known_hosts import KnownHosts
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.model.cause import SSH_FAILED, Cause
+from blackstart.model.results.cause import SSH_FAILED, Cause
 from blackstart.pace import paced, paced_seconds
 from blackstart.runtime.invocation import blackstart_command
 

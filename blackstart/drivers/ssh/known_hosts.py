@@ -14,7 +14,7 @@ from pathlib import Path
 from paramiko import HostKeys, PKey, SSHException
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
-from blackstart.model.saved_text import decode
+from blackstart.model.values.encodings import decode
 
 
 @dataclass(frozen=True, slots=True)

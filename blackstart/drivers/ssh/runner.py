@@ -32,7 +32,7 @@ from blackstart.drivers.ssh.exchange import run_on_channel
 from blackstart.drivers.ssh.link import Link
 from blackstart.drivers.sudo import STARTED, Privilege
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from blackstart.model.closed import WITHOUT_SSH, ssh_none_cause
+from blackstart.model.site.without_ssh import WITHOUT_SSH, ssh_none_cause
 
 LOCAL_GRACE_S = 1.0
 

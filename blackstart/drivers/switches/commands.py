@@ -8,7 +8,7 @@ from blackstart.drivers.base import PowerState
 from blackstart.drivers.switches.base import Switch, hash_declaration
 from blackstart.drivers.switches.program import quote_output, run_program
 from blackstart.errors import Rejected
-from blackstart.model.power_switch import PowerCommands
+from blackstart.model.site.power_switch import PowerCommands
 
 _STATES: Mapping[str, PowerState] = {"on": "on", "true": "on", "off": "off", "false": "off"}
 

@@ -10,7 +10,7 @@ from blackstart.drivers.switches.commands import CommandSwitch
 from blackstart.drivers.switches.fence import FenceSwitch
 from blackstart.drivers.switches.shelly import ShellySwitch
 from blackstart.drivers.switches.tasmota import TasmotaSwitch
-from blackstart.model.power_switch import PowerSwitch
+from blackstart.model.site.power_switch import PowerSwitch
 
 
 def create_switch(node: str, declared: PowerSwitch, resolve: Callable[[str], str]) -> Switch:

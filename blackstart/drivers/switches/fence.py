@@ -15,7 +15,7 @@ from blackstart.drivers.base import CommandResult, PowerState
 from blackstart.drivers.switches.base import Switch, hash_declaration
 from blackstart.drivers.switches.program import quote_output, run_program
 from blackstart.errors import Rejected, Unreachable, UsageError
-from blackstart.model.power_switch import FenceAgent
+from blackstart.model.site.power_switch import FenceAgent
 
 AGENT_DIRECTORY = "/usr/sbin"
 """Where packages install the agents. It is not on an ordinary user's PATH."""

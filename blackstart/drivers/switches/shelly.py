@@ -16,8 +16,8 @@ from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.switches.base import Switch
 from blackstart.drivers.switches.plug_http import get_json
 from blackstart.errors import Rejected
-from blackstart.model.power_switch import PLUG_USER, Shelly
-from blackstart.model.readiness import PowerOnSetting
+from blackstart.model.site.power_switch import PLUG_USER, Shelly
+from blackstart.model.snapshots.readiness import PowerOnSetting
 
 _SWITCHES_ON = {"on": True, "last": True, "restore_last": True, "off": False}
 """By ``default_state`` (generation 1) or ``initial_state``. A running node's last state is on."""

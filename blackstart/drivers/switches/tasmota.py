@@ -14,8 +14,8 @@ from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.switches.base import Switch
 from blackstart.drivers.switches.plug_http import get_json, login_refused
 from blackstart.errors import NotOffered, Rejected
-from blackstart.model.power_switch import PLUG_USER, Tasmota
-from blackstart.model.readiness import PowerOnSetting
+from blackstart.model.site.power_switch import PLUG_USER, Tasmota
+from blackstart.model.snapshots.readiness import PowerOnSetting
 
 _SAVED, _AFTER_PULSE = 3, 5
 _SWITCHES_ON = {0: False, 1: True, 2: False, _SAVED: True, 4: True}

@@ -10,5 +10,5 @@
 - ``quorum`` recognises guests that wait for machines which are off.
 - ``promotion`` decides whether an undo may start a former primary.
 
-The records are in ``model.cluster``.
+The records are in ``model.snapshots.cluster``.
 """

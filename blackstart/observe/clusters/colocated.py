@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
-from blackstart.model.cluster import Health, Member
-from blackstart.model.families import address_or_none
+from blackstart.model.snapshots.cluster import Health, Member
+from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.observe.clusters.replication import Server
 
 _LOOPBACK = frozenset({"localhost", "127.0.0.1", "::1"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.model.cluster import Cluster, Health, Member, Resource
+from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource
 from blackstart.observe.clusters.rules import (
     Damage,
     MemberLossOutcome,

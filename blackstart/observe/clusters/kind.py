@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import Section
-from blackstart.model.cluster import Blindspot, Cluster, Health, Member, View
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member, View
+from blackstart.model.snapshots.facts import SiteFacts
 
 Lines = tuple[str, ...]
 REDUNDANCY_GUARD = "redundancy"

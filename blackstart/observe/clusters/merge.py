@@ -5,11 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from blackstart.model.address_map import address_map
-from blackstart.model.cluster import Cluster, Defect, Health, Member, Resource, View, Viewer
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.network.address_map import address_map
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import (
+    Cluster,
+    Defect,
+    Health,
+    Member,
+    Resource,
+    View,
+    Viewer,
+)
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds import all_kinds
 
 T = TypeVar("T")

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.sections import ShellFile
 from blackstart.linux.cgroups import Location, locate
-from blackstart.model.service_target import service_key
+from blackstart.model.faults.service_target import service_key
 
 FUNCTIONS = ShellFile(__file__)("functions")
 """Defines the shell functions whose lines ``Output`` reads."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from blackstart.model.cluster import Cluster, ExclusiveRole, Health, Member, View
+from blackstart.model.snapshots.cluster import Cluster, ExclusiveRole, Health, Member, View
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.replication import FAILOVER
 from blackstart.observe.clusters.rules import members_on_machines

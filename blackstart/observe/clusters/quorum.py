@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from blackstart.model.cluster import Cluster, Health, Member
-from blackstart.model.text import join_with_and
+from blackstart.model.snapshots.cluster import Cluster, Health, Member
+from blackstart.model.values.text import join_with_and
 
 
 @dataclass(frozen=True, slots=True)

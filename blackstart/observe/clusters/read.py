@@ -11,10 +11,10 @@ from blackstart.drivers.base import ClusterViews, CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_shell import HypervisorRunner
 from blackstart.errors import DriverError
-from blackstart.model.cluster import Cluster, View
-from blackstart.model.inventory import Inventory
-from blackstart.model.printable import printable
-from blackstart.model.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.values.printable import printable
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import is_damaged
 from blackstart.observe.clusters.script import NAMES, cluster_sections, parse_view

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from blackstart.drivers.sections import Section, ShellFile, shell_section
-from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
-from blackstart.model.families import address_or_none
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
+from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.observe.clusters.owners import FUNCTIONS, Output
 
 PRIMARY = "primary"

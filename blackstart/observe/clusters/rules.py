@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from blackstart.model.cluster import Cluster, Health, Member, Resource, StopAnswer
-from blackstart.model.text import join_with_and
+from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource, StopAnswer
+from blackstart.model.values.text import join_with_and
 from blackstart.observe.clusters.quorum import find_quorum_wait
 
 _ADD_MEMBER = "plan for that outage, or add a member on another host"

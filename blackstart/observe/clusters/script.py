@@ -15,8 +15,8 @@ from blackstart.drivers.sections import (
     builtin_section,
     shell_section,
 )
-from blackstart.model.cluster import Blindspot, Cluster, Health, Member, View
-from blackstart.model.comparing import Comparing
+from blackstart.model.site.compare_options import Comparing
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member, View
 from blackstart.observe.clusters.kind import ClusterKind
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.software import PROGRAMS, parse_software

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from blackstart.linux.cgroups import GUEST, locate
-from blackstart.model.cluster import View
+from blackstart.model.snapshots.cluster import View
 
 SENTINEL = "Sentinel"
 """It is detected too, although it is judged, because it promotes the standbys on other hosts."""

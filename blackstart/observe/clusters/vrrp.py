@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 
-from blackstart.model.virtual_addresses import strip_prefix_length
+from blackstart.model.site.virtual_addresses import strip_prefix_length
 
 _ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 _CHECK_KINDS = {"script": "vrrp_script", "process": "vrrp_track_process"}

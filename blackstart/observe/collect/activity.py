@@ -8,10 +8,10 @@ from typing import Any
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather_with_fallbacks
-from blackstart.model.circumstances import Activity
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.subjects import AT_ONCE, host_batch_count
-from blackstart.model.ups_status import ups_queries
+from blackstart.model.hosts.ups_status import ups_queries
+from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
+from blackstart.model.snapshots.precondition_facts import Activity
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.upkeep import TIMEOUT_S
 
 BATCH_TIMEOUT_S = 2 * TIMEOUT_S

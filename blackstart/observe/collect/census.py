@@ -13,18 +13,18 @@ from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.proxmox.census import find_undeclared
 from blackstart.drivers.proxmox.driver import create_client
 from blackstart.errors import DriverError
-from blackstart.model.address_map import guest_nics
-from blackstart.model.cause import Cause
-from blackstart.model.census import Census, FoundGuest, HostCensus, with_hypervisors
-from blackstart.model.guest_address import Known, Shown, address_of
-from blackstart.model.guest_ids import hypervisor_of, proxmox_cluster_members
-from blackstart.model.guest_tools import Hypervisor, hypervisor
-from blackstart.model.host_survey import Domains
-from blackstart.model.inventory import Inventory
-from blackstart.model.libvirt_guests import CONNECTIONS
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.placement import with_placement
-from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
+from blackstart.model.hosts.survey import Domains
+from blackstart.model.hypervisors.guest_address import Known, Shown, address_of
+from blackstart.model.hypervisors.guest_ids import hypervisor_of, proxmox_cluster_members
+from blackstart.model.hypervisors.guest_tools import Hypervisor, hypervisor
+from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS
+from blackstart.model.network.address_map import guest_nics
+from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.census import Census, FoundGuest, HostCensus, with_hypervisors
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.placement import with_placement
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.host.census import HostContents, read_contents
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command

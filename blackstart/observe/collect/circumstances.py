@@ -11,10 +11,10 @@ from typing import TypeVar
 from blackstart.drivers.base import Clock, CommandRunner
 from blackstart.drivers.bounded import gather_with_fallbacks, observe
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.circumstances import Here, NewestFile, StorageHealth, Work
-from blackstart.model.facts import Mount, Observed, unknown_fact
-from blackstart.model.open_writes import HostWrites, ServerQuery
-from blackstart.model.ups_status import without_false_discharge
+from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
+from blackstart.model.hosts.ups_status import without_false_discharge
+from blackstart.model.snapshots.facts import Mount, Observed, unknown_fact
+from blackstart.model.snapshots.precondition_facts import Here, NewestFile, StorageHealth, Work
 from blackstart.observe.collect import jump_hosts, rescue
 from blackstart.observe.collect.here import describe_local_machine
 from blackstart.observe.collect.host.state import collect_mounts

@@ -12,9 +12,9 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import run, shell_section
 from blackstart.errors import DriverError
-from blackstart.model.facts import ABSENT, ComposeFacts, Container, unknown_record
-from blackstart.model.host_docker import compose_inspect_script
-from blackstart.model.inventory import ComposeProject
+from blackstart.model.hosts.docker import compose_inspect_script
+from blackstart.model.site.inventory import ComposeProject
+from blackstart.model.snapshots.facts import ABSENT, ComposeFacts, Container, unknown_record
 
 ENGINE_S = 25
 

@@ -14,9 +14,9 @@ from collections.abc import Sequence
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
-from blackstart.model.inventory import Backup
-from blackstart.model.observed import Observed
-from blackstart.model.readiness import PveConfigBackup
+from blackstart.model.site.inventory import Backup
+from blackstart.model.snapshots.readiness import PveConfigBackup
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 SECONDS = 25

@@ -27,8 +27,8 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import DriverError, Malformed, Rejected
-from blackstart.model.dhcp_facts import DhcpFacts
-from blackstart.model.observed import Observed, unknown_fact, unknown_record
+from blackstart.model.network.dhcp_facts import DhcpFacts
+from blackstart.model.values.observed import Observed, unknown_fact, unknown_record
 from blackstart.observe.collect.host.subject import derive_fact
 
 # --- Fetching a DHCP server's configuration with every file that it includes

@@ -13,9 +13,9 @@ from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.dhcp_clients import HostAddresses, LeaseLoss, NicAddress
-from blackstart.model.hosting import running_hosts
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.network.dhcp_clients import HostAddresses, LeaseLoss, NicAddress
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.site.hosting import running_hosts
 from blackstart.pace import paced
 
 T = TypeVar("T")

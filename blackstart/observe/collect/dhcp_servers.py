@@ -24,9 +24,9 @@ from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.kea import read_kea, read_kea_leases
 from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.dhcp_facts import DhcpFacts, Lease
-from blackstart.model.families import family
-from blackstart.model.observed import Observed, unknown_fact, unknown_record
+from blackstart.model.network.dhcp_facts import DhcpFacts, Lease
+from blackstart.model.values.ip_addresses import family
+from blackstart.model.values.observed import Observed, unknown_fact, unknown_record
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd, parse_with_includes
 
 READ_S = 5

@@ -8,8 +8,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 
 from blackstart.linux.resolvers import upstream_servers
-from blackstart.model.circumstances import Here, LocalMount, Route
-from blackstart.model.facts import Observed
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.snapshots.precondition_facts import Here, LocalMount, Route
 from blackstart.observe.collect.host.mounts import read_mounted
 
 SOURCE = "/proc/net, /proc/self/mounts, /etc/resolv.conf of this machine"

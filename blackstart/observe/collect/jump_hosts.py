@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected
-from blackstart.model.families import canonical_address, family
+from blackstart.model.values.ip_addresses import canonical_address, family
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(15.0)

@@ -7,8 +7,8 @@ from functools import partial
 from blackstart.drivers.base import CertificateLook, K3sApi
 from blackstart.drivers.bounded import gather_with_fallbacks, observe
 from blackstart.errors import DriverError
-from blackstart.model.k3s_facts import K3sFacts, K3sServer
-from blackstart.model.observed import unknown_fact
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sServer
+from blackstart.model.values.observed import unknown_fact
 
 SOURCE = "api k3s"
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from blackstart.drivers.base import LeaseAttempt
-from blackstart.model.dhcp_facts import LeaseTrial
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 
 
 def try_leases(inventory: Inventory, client: LeaseAttempt) -> dict[str, Observed[LeaseTrial]]:

@@ -17,8 +17,8 @@ from typing import Any
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
-from blackstart.model.cause import Cause
-from blackstart.model.subjects import host_batch_count
+from blackstart.model.outages.subjects import host_batch_count
+from blackstart.model.results.cause import Cause
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 

@@ -8,9 +8,9 @@ from typing import Literal
 
 from blackstart.drivers.base import AddressKind, Clock, NameLookup
 from blackstart.errors import DriverError
-from blackstart.model.cause import Cause
-from blackstart.model.facts import Observed
-from blackstart.model.inventory import Inventory
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed
 
 # Resolvers limit a client's rate, so each gets at most 5 queries a second.
 PAUSE_S = 0.2

@@ -9,7 +9,7 @@ from functools import partial
 
 from blackstart.drivers.base import OfferLook
 from blackstart.drivers.bounded import in_background
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 
 
 @dataclass

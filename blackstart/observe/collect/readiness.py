@@ -13,12 +13,22 @@ from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.switches.base import Switch
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.guest_ids import nodes_with_api, proxmox_cluster_members
-from blackstart.model.guest_volumes import volumes_opened_at_start
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, propagate_unknown, unknown_fact, unknown_record
-from blackstart.model.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
-from blackstart.model.readiness import BmcFacts, HostFiles, HypervisorAndBmcFacts, PowerOnSetting
+from blackstart.model.hypervisors.guest_ids import nodes_with_api, proxmox_cluster_members
+from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import (
+    BmcFacts,
+    HostFiles,
+    HypervisorAndBmcFacts,
+    PowerOnSetting,
+)
+from blackstart.model.values.observed import (
+    Observed,
+    propagate_unknown,
+    unknown_fact,
+    unknown_record,
+)
 from blackstart.observe.collect.configuration_copy import collect_config_backup
 from blackstart.observe.collect.host.paths import collect_path_states
 from blackstart.pace import paced

@@ -19,8 +19,8 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
-from blackstart.model.facts import Observed
-from blackstart.model.guest_tools import ROWS
+from blackstart.model.hypervisors.guest_tools import ROWS
+from blackstart.model.snapshots.facts import Observed
 from blackstart.pace import paced
 from blackstart.runtime.redaction import redact_config_lines
 

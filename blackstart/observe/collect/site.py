@@ -23,10 +23,14 @@ from blackstart.drivers.base import (
 from blackstart.drivers.bounded import Part, gather, gather_with_fallbacks
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError
-from blackstart.model.address_rows import non_maas_dhcp_servers
-from blackstart.model.census import Census
-from blackstart.model.dhcp_facts import DhcpFacts
-from blackstart.model.facts import (
+from blackstart.model.hosts.mount_probe import AUTOMOUNT_RETRY_S
+from blackstart.model.network.address_rows import non_maas_dhcp_servers
+from blackstart.model.network.dhcp_facts import DhcpFacts
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.site.census import Census
+from blackstart.model.site.inventory import Certificate, Inventory, NfsMount
+from blackstart.model.snapshots.facts import (
     CertificateFacts,
     ComposeFacts,
     GuestFacts,
@@ -37,11 +41,7 @@ from blackstart.model.facts import (
     unknown_fact,
     unknown_record,
 )
-from blackstart.model.inventory import Certificate, Inventory, NfsMount
-from blackstart.model.k3s_facts import K3sFacts
-from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.mount_answer import AUTOMOUNT_RETRY_S
-from blackstart.model.subjects import mounts_to_probe
+from blackstart.model.snapshots.k3s_facts import K3sFacts
 from blackstart.observe.collect.compose import collect_compose_project
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd
 from blackstart.observe.collect.dhcp_servers import collect_dhcp_servers

@@ -10,11 +10,11 @@ from typing import Any
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.census import Census, FoundMount, undeclared_keys, with_census_additions
-from blackstart.model.facts import AVAILABLE, Mount, SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.site.census import Census, FoundMount, undeclared_keys, with_census_additions
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import AVAILABLE, Mount, SiteFacts
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.host.census import read_containers
 from blackstart.observe.collect.host.state import collect_mounts
 from blackstart.observe.collect.host.subject import derive_fact

@@ -21,11 +21,11 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
-from blackstart.model.circumstances import StorageHealth, Work, WorkKind
-from blackstart.model.facts import Observed
-from blackstart.model.families import canonical_address
-from blackstart.model.host_storage import Array
-from blackstart.model.raid_status import read_arrays, read_pool
+from blackstart.model.hosts.raid_status import read_arrays, read_pool
+from blackstart.model.hosts.storage import Array
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.snapshots.precondition_facts import StorageHealth, Work, WorkKind
+from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.storage import POOLS
 from blackstart.pace import paced

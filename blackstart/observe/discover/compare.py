@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from blackstart.model.families import bracket_ipv6
-from blackstart.model.hosting import dhcp_hosts, dns_hosts, docker_hosts, maas_hosts
-from blackstart.model.inventory import Guest, Inventory, Node
-from blackstart.model.parts import format_fingerprint
+from blackstart.model.site.hosting import dhcp_hosts, dns_hosts, docker_hosts, maas_hosts
+from blackstart.model.site.inventory import Guest, Inventory, Node
+from blackstart.model.site.sections import format_fingerprint
+from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.observe.discover.hosts import Hosts, ssh_section
 from blackstart.observe.discover.listeners import describe_closed_services, undeclared_ports
 from blackstart.observe.discover.naming import dump_yaml, one_line

@@ -14,11 +14,11 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart.errors import Unproven
-from blackstart.model.guest_address import Reserved
-from blackstart.model.maas_facts import MaasNode
-from blackstart.model.observed import Observed
-from blackstart.model.parts import Domain, format_fingerprint
-from blackstart.model.survey import BackupJob, Survey
+from blackstart.model.hypervisors.guest_address import Reserved
+from blackstart.model.hypervisors.proxmox_survey import BackupJob, Survey
+from blackstart.model.network.maas_facts import MaasNode
+from blackstart.model.site.sections import Domain, format_fingerprint
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover import domains, guests, machines, power, served
 from blackstart.observe.discover import members as nodes
 from blackstart.observe.discover.entrance import PROXMOX_PORT, Entrance

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from itertools import chain, count
 from typing import Any
 
-from blackstart.model.guest_address import Known, Reserved, Unknown
-from blackstart.model.guest_tools import Hypervisor
-from blackstart.model.host_survey import DomainSeen
+from blackstart.model.hosts.survey import DomainSeen
+from blackstart.model.hypervisors.guest_address import Known, Reserved, Unknown
+from blackstart.model.hypervisors.guest_tools import Hypervisor
 from blackstart.observe.discover.guests import (
     find_guest_address,
     render_guest_entry,

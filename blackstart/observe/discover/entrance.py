@@ -9,7 +9,7 @@ from ipaddress import IPv4Address, IPv6Address
 from urllib.parse import SplitResult, parse_qsl, urlsplit
 
 from blackstart.errors import UsageError
-from blackstart.model.families import address_or_none
+from blackstart.model.values.ip_addresses import address_or_none
 
 PROXMOX_PORT = 8006
 _HOST = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")

@@ -6,12 +6,18 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_address import Known, Reserved, Unknown, address_of, is_agent_disabled
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.host_survey import DomainSeen
-from blackstart.model.observed import Observed
-from blackstart.model.survey import GuestSeen, Survey
+from blackstart.model.hosts.survey import DomainSeen
+from blackstart.model.hypervisors.guest_address import (
+    Known,
+    Reserved,
+    Unknown,
+    address_of,
+    is_agent_disabled,
+)
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.hypervisors.proxmox_survey import GuestSeen, Survey
+from blackstart.model.snapshots.facts import GuestFacts
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.hosts import NO_HOSTS, HostPlacement
 from blackstart.observe.discover.naming import dump_yaml, guest_names, one_line
 

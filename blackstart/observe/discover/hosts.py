@@ -9,18 +9,18 @@ from functools import cached_property
 from itertools import count
 from typing import Any
 
-from blackstart.model.families import family
-from blackstart.model.guest_tools import HYPERVISORS, Hypervisor
-from blackstart.model.host_survey import Domains, HostSurvey, Kind
-from blackstart.model.inventory import HostService, SshAccess
-from blackstart.model.observed import Observed
-from blackstart.model.service_units import (
+from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
     DOCKER_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.survey import Survey
+from blackstart.model.hosts.survey import Domains, HostSurvey, Kind
+from blackstart.model.hypervisors.guest_tools import HYPERVISORS, Hypervisor
+from blackstart.model.hypervisors.proxmox_survey import Survey
+from blackstart.model.site.inventory import HostService, SshAccess
+from blackstart.model.values.ip_addresses import family
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.naming import MOST, dump_yaml, one_line, to_host_label
 
 NOT_ASKED = Domains(source="ssh", error="not queried")

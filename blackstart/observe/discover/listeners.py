@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
-from blackstart.model.families import bracket_ipv6, canonical_address, family
-from blackstart.model.inventory import Inventory, Service
+from blackstart.model.site.inventory import Inventory, Service
+from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address, family
 from blackstart.observe.discover.hosts import HostFound, Hosts
 from blackstart.observe.discover.served import service_ports
 

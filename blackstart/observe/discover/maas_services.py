@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 
 from blackstart.drivers.base import NameLookup
-from blackstart.model.families import family
-from blackstart.model.maas_facts import MaasFacts
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.values.ip_addresses import family
 from blackstart.observe.discover.naming import dump_yaml
 
 MOST_NAMES = 20

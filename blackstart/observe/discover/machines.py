@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.families import family
-from blackstart.model.maas_facts import MaasNode
-from blackstart.model.observed import Observed
+from blackstart.model.network.maas_facts import MaasNode
+from blackstart.model.values.ip_addresses import family
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.guests import has_entries
 from blackstart.observe.discover.hosts import NO_HOSTS, HostPlacement
 from blackstart.observe.discover.members import DECIDE_BMC

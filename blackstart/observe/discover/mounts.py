@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
-from blackstart.model.host_storage import MountedFilesystem
-from blackstart.model.host_survey import HostSurvey
-from blackstart.model.mounting import (
+from blackstart.model.hosts.fstab import (
     COMES_AND_GOES,
     effective_fstype,
     is_automount,
     is_network_fstype,
     is_network_mount,
 )
+from blackstart.model.hosts.storage import MountedFilesystem
+from blackstart.model.hosts.survey import HostSurvey
 
 _ENGINES = (*COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
 _SYSTEMD = "systemd-1"

@@ -11,8 +11,8 @@ from typing import Any
 
 from ruamel.yaml import YAML
 
-from blackstart.model.parts import hostname
-from blackstart.model.survey import GuestSeen
+from blackstart.model.hypervisors.proxmox_survey import GuestSeen
+from blackstart.model.site.sections import hostname
 
 MOST = 63
 _OTHER = re.compile(r"[^a-z0-9-]+")

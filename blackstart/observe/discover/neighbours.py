@@ -8,11 +8,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
-from blackstart.model.address_map import AddressMap, guest_nics, observed_entries
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.host_survey import DomainSeen
-from blackstart.model.site_network import GuestNics, HostNetwork
-from blackstart.model.survey import GuestSeen, Survey
+from blackstart.model.hosts.survey import DomainSeen
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.hypervisors.proxmox_survey import GuestSeen, Survey
+from blackstart.model.network.address_map import AddressMap, guest_nics, observed_entries
+from blackstart.model.network.site_network import GuestNics, HostNetwork
 from blackstart.observe.discover.hosts import Hosts
 
 _Guest = TypeVar("_Guest", GuestSeen, DomainSeen)

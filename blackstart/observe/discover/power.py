@@ -7,9 +7,9 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from blackstart.model.families import family
-from blackstart.model.host_power import WatchedUps, machine_meant
-from blackstart.model.inventory import PowerSupply
+from blackstart.model.hosts.power import WatchedUps, machine_meant
+from blackstart.model.site.inventory import PowerSupply
+from blackstart.model.values.ip_addresses import family
 from blackstart.observe.discover.hosts import HostPlaced, HostPlacement
 from blackstart.observe.discover.naming import dump_yaml, one_line
 

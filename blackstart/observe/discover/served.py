@@ -15,12 +15,12 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
-from blackstart.model.families import bracket_ipv6, canonical_address, family
-from blackstart.model.host_docker import DockerContainer
-from blackstart.model.observed import Observed
-from blackstart.model.parts import Fqdn, Path
-from blackstart.model.service_units import MAAS_UNITS
-from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
+from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
+from blackstart.model.hosts.docker import DockerContainer
+from blackstart.model.hosts.service_units import MAAS_UNITS
+from blackstart.model.site.sections import Fqdn, Path
+from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address, family
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.entrance import Entrance
 from blackstart.observe.discover.hosts import (
     HostFound,

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.model.guest_address import Shown, Unknown, address_of, is_agent_disabled
-from blackstart.model.guest_tools import HYPERVISORS
-from blackstart.model.survey import Survey
+from blackstart.model.hypervisors.guest_address import Shown, Unknown, address_of, is_agent_disabled
+from blackstart.model.hypervisors.guest_tools import HYPERVISORS
+from blackstart.model.hypervisors.proxmox_survey import Survey
 from blackstart.observe.discover.hosts import HostFound, Hosts, ssh_hypervisors
 from blackstart.observe.discover.naming import one_line
 

@@ -9,7 +9,7 @@ from blackstart.drivers.base import CommandRunner, K3sApi, NameLookup, PowerCont
 from blackstart.drivers.maas.api import MaasApi
 from blackstart.drivers.reach import Question
 from blackstart.drivers.sudo import Privilege
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)

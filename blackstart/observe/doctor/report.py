@@ -9,9 +9,9 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.model.inventory import Inventory
-from blackstart.model.reach import Reach, State, verdict_of
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.reachability import Reach, State, verdict_of
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import program_command
 from blackstart.ui.terminal import Line, print_lines
 

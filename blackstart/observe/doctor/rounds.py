@@ -27,10 +27,10 @@ from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.drivers.sudo import Privilege
 from blackstart.drivers.switches.base import Switch, switch_of
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.closed import is_nas_without_login, ssh_none_hint
-from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.reach import Reach, State
-from blackstart.model.ssh_access import ssh_command
+from blackstart.model.results.reachability import Reach, State
+from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.ssh_access import ssh_command
+from blackstart.model.site.without_ssh import is_nas_without_login, ssh_none_hint
 from blackstart.observe.collect.login import inspect_login
 from blackstart.observe.doctor.contacts import Contacts
 from blackstart.observe.probes import icmp

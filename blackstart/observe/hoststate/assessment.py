@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 from typing import Literal
 
-from blackstart.model.comparing import Comparing
-from blackstart.model.coverage import Coverage
-from blackstart.model.host_comparison import HostComparison, Row
-from blackstart.model.inventory import Inventory, Tolerance
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.host_comparison import HostComparison, Row
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.compare_options import Comparing
+from blackstart.model.site.inventory import Inventory, Tolerance
 from blackstart.observe.hoststate.causes import Cause, group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,

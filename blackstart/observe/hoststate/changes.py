@@ -10,12 +10,12 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.coverage import count_items
-from blackstart.model.fixes import (
+from blackstart.model.results.coverage import count_items
+from blackstart.model.results.fixes import (
     append_fix,
 )
-from blackstart.model.observed import Record
-from blackstart.model.text import join_first, join_with_and
+from blackstart.model.values.observed import Record
+from blackstart.model.values.text import join_first, join_with_and
 
 NAMED = 8
 """The maximum number of names in one line of the summary."""

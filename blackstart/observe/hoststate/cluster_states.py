@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from blackstart.drivers.base import ClusterViews
-from blackstart.model.cluster import Cluster, HostClusters, View
-from blackstart.model.guest_ids import find_declared_guest
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.hypervisors.guest_ids import find_declared_guest
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Cluster, HostClusters, View
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.hoststate.model import HostState
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import Problem, StateChanges
 from blackstart.observe.hoststate.comparison import Comparison, Rules
 from blackstart.observe.hoststate.gaps import describe_gaps, gaps_of

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackstart.model.address_map import address_map
-from blackstart.model.inventory import Inventory
+from blackstart.model.network.address_map import address_map
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, Problem, join_first_names
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.gaps import Gap

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.linux.systemd import quote_units
-from blackstart.model.finding import Finding, Origin, Severity
-from blackstart.model.fixes import (
+from blackstart.model.results.finding import Finding, Origin, Severity
+from blackstart.model.results.fixes import (
     RETRY_SETTINGS,
     add_drop_in_command,
     append_lines_command,
@@ -24,7 +24,7 @@ from blackstart.model.fixes import (
     only_starts,
     until_next_boot,
 )
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import Assessment, Loss, services_of
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from blackstart.model.census import to_label
-from blackstart.model.observed import Record
+from blackstart.model.site.census import to_label
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.changes import Problem, join_first_names

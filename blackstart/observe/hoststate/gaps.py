@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.cluster import Health
+from blackstart.model.snapshots.cluster import Health
 from blackstart.observe.clusters.kinds import etcd
 from blackstart.observe.hoststate.model import HostState, Listener
 

@@ -13,7 +13,7 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import DriverError
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.behaviour.blame import Blame, blame, is_known, question_of
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import Problem, join_first_names

@@ -7,17 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from blackstart.model.address_map import (
+from blackstart.model.hypervisors.guest_ids import find_declared_guest
+from blackstart.model.network.address_map import (
     AddressEntry,
     AddressMap,
     Source,
     address_map,
     interface_entries,
 )
-from blackstart.model.census import to_label
-from blackstart.model.guest_ids import find_declared_guest
-from blackstart.model.inventory import Inventory
-from blackstart.model.site_network import GuestNics, SiteNetwork
+from blackstart.model.network.site_network import GuestNics, SiteNetwork
+from blackstart.model.site.census import to_label
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.behaviour.peers import observed_peers
 from blackstart.observe.hoststate.guests.model import Guest
 from blackstart.observe.hoststate.model import HostState

@@ -8,8 +8,8 @@ from typing import Any
 
 from pydantic import Field
 
-from blackstart.model.cluster import HostClusters, View
-from blackstart.model.observed import Observed, Record
+from blackstart.model.snapshots.cluster import HostClusters, View
+from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.behaviour.model import Behaviour
 from blackstart.observe.hoststate.clients.model import Clients
 from blackstart.observe.hoststate.guests.model import Hypervisor

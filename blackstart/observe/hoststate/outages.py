@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from blackstart.model.service_outages import HostOutages, ServiceOutage
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import Problem

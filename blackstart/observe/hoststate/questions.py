@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from blackstart.model.questions import RESOLVER, Missing, Question
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.questions import RESOLVER, Missing, Question
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.agent.client_network import NOT_SENT
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.categories import category_of

@@ -12,8 +12,8 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import Section, builtin_section
 from blackstart.errors import TimedOut
-from blackstart.model.comparing import Comparing
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.site.compare_options import Comparing
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import ClusterViews, CommandRunner
 from blackstart.drivers.guest_shell import HypervisorRunner
-from blackstart.model.census import is_undeclared
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_fact
-from blackstart.model.subjects import behind_jump_hosts, hosts_with_login
+from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_login
+from blackstart.model.site.census import is_undeclared
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.agent.protocols import Direct
 from blackstart.observe.hoststate.cluster_states import with_present_clusters
 from blackstart.observe.hoststate.guests.reader import HypervisorReader, identify

@@ -12,7 +12,7 @@ from enum import Enum, auto
 from itertools import pairwise, takewhile
 from math import inf
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 
 POLL_S, LONGEST_POLL_S = 3.0, 15.0
 LONGEST_DUE_S = 300.0

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from datetime import date
 from fnmatch import fnmatchcase
 
-from blackstart.model.differences import tolerance_covers
-from blackstart.model.inventory import Tolerance
+from blackstart.model.site.inventory import Tolerance
+from blackstart.model.snapshots.differences import tolerance_covers
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.guests.boot import NOT_BOOTED

@@ -8,9 +8,9 @@ from math import inf
 from typing import NamedTuple
 
 from blackstart.errors import DriverError
-from blackstart.model.fixes import is_repair
-from blackstart.model.inventory import Inventory
-from blackstart.model.quantities import format_time_left
+from blackstart.model.results.fixes import is_repair
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import join_first_names

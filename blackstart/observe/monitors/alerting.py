@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from blackstart.model.monitor_results import Alerting
-from blackstart.model.quantities import format_duration_compact
-from blackstart.model.text import count, join_first, join_with_and
+from blackstart.model.results.monitor_results import Alerting
+from blackstart.model.values.durations import format_duration_compact
+from blackstart.model.values.text import count, join_first, join_with_and
 from blackstart.observe.monitors.compare import Outage
 from blackstart.observe.monitors.model import Alert, Rule, Server, Snapshot, Source
 

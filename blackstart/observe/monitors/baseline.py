@@ -6,8 +6,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import pairwise
 
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import Machine, find_clients
 from blackstart.observe.hoststate.startup.dependencies import port_owners

@@ -13,8 +13,8 @@ from typing import Any
 
 from blackstart.drivers.bounded import call_with_timeout, gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.model.comparing import Comparing
-from blackstart.model.monitors import MonitorServer
+from blackstart.model.site.compare_options import Comparing
+from blackstart.model.site.monitors import MonitorServer
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.monitors.labels import clean
 from blackstart.observe.monitors.model import Server

@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from blackstart.model.differences import is_tolerated
-from blackstart.model.inventory import Tolerance
-from blackstart.model.monitor_results import MonitorItem, MonitorResults
-from blackstart.model.quantities import format_duration_compact as duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.monitor_results import MonitorItem, MonitorResults
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Tolerance
+from blackstart.model.snapshots.differences import is_tolerated
+from blackstart.model.values.durations import format_duration_compact as duration
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.tolerances import find_tolerance
 from blackstart.observe.monitors.baseline import Baseline, Expected, ServerBaseline, describe_alert

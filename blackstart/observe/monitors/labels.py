@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.runtime.redaction import mask_log_line
 
 Labels = Mapping[str, str]

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Protocol
 
-from blackstart.model.monitors import MonitorKind
-from blackstart.model.observed import Record
+from blackstart.model.site.monitors import MonitorKind
+from blackstart.model.values.observed import Record
 
 TITLES = {"prometheus": "Prometheus", "alertmanager": "Alertmanager", "uptime-kuma": "Uptime Kuma"}
 

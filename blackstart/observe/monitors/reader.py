@@ -13,8 +13,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_shell import HypervisorRunner
 from blackstart.errors import DriverError
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.cluster_states import states_by_machine
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from blackstart.drivers.base import Clock
-from blackstart.model.monitor_results import MonitorResults
-from blackstart.model.quantities import format_time_left
+from blackstart.model.results.monitor_results import MonitorResults
+from blackstart.model.values.durations import format_time_left
 from blackstart.observe.monitors.baseline import Baseline
 from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, Outage, compare
 from blackstart.observe.monitors.model import Snapshot

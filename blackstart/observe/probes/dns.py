@@ -30,7 +30,7 @@ import dns.rdatatype
 from blackstart.drivers.base import Tunnel
 from blackstart.drivers.names import query_through
 from blackstart.errors import DriverError
-from blackstart.model.families import canonical_address, family
+from blackstart.model.values.ip_addresses import canonical_address, family
 from blackstart.observe.probes.base import NotAsked, ProbeResult, failure_from_error
 
 MAX_QUERIES_HZ = 5.0

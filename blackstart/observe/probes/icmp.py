@@ -27,7 +27,7 @@ from icmplib import (
 )
 
 from blackstart.errors import ProbeBroken
-from blackstart.model.families import family
+from blackstart.model.values.ip_addresses import family
 from blackstart.observe.probes.base import NotAsked, OnAnswer, ProbeResult, failure_from_error
 
 # --- Timeouts, with one timer for all requests that expire at about the same time

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from blackstart.errors import DriverError
-from blackstart.model.maas_facts import RackController
-from blackstart.model.maas_health import describe_lost_services, running_services
+from blackstart.model.network.maas_facts import RackController
+from blackstart.model.network.maas_health import describe_lost_services, running_services
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.pace import paced
 

@@ -14,7 +14,7 @@ from time import monotonic
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
-from blackstart.model.mount_answer import (
+from blackstart.model.hosts.mount_probe import (
     AUTOMOUNT_FAILED,
     AUTOMOUNT_RETRY_S,
     MountState,

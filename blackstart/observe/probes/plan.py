@@ -13,11 +13,11 @@ from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import Wire
-from blackstart.model.differences import tolerates
-from blackstart.model.families import endpoint_parts
-from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.maas_facts import RackController
-from blackstart.model.subjects import MAAS_API, mounts_to_probe, subject
+from blackstart.model.network.maas_facts import RackController
+from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
+from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.snapshots.differences import tolerates
+from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.probes import icmp, jump, maas
 from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe

@@ -3,7 +3,7 @@
 Every probe has its own schedule on a monotonic clock, counted from the start and not from the last
 reply, so that a slow reply delays no other request. If a request is due while as many are pending
 as fit into one timeout, it is skipped and counted, never queued. After a pause of this machine
-there are missing samples (``blackstart.model.samples.gaps``), not a burst of late ones.
+there are missing samples (``blackstart.model.outages.samples.gaps``), not a burst of late ones.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.errors import ProbeBroken, UsageError
-from blackstart.model.samples import (
+from blackstart.model.outages.samples import (
     Sample,
     Series,
     certain_downtime_periods,

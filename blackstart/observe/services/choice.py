@@ -6,9 +6,9 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 
-from blackstart.model.fault_parameters import ALL
-from blackstart.model.fault_table import kind_of
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.parameters import ALL
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.table import kind_of
 from blackstart.observe.services import names
 from blackstart.observe.services.effects import (
     JOB,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import find_clients, machines_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of

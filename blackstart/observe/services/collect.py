@@ -14,9 +14,9 @@ from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.linux.cgroups import Location, locate
 from blackstart.linux.systemd import listed_units, parse_blocks, show_arguments
-from blackstart.model.service_target import service_key
-from blackstart.model.subjects import AT_ONCE
-from blackstart.model.undo import ENGINE_RUNS
+from blackstart.model.faults.service_target import service_key
+from blackstart.model.faults.undo import ENGINE_RUNS
+from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.observe.services.containers import (
     Container,
     describe_container,

@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from blackstart.model.service_target import Manager, Namespace, service_key
+from blackstart.model.faults.service_target import Manager, Namespace, service_key
 from blackstart.observe.services.model import Service
 
 _FIELDS = (

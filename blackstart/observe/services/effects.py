@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from blackstart.model.service_target import service_key
+from blackstart.model.faults.service_target import service_key
 from blackstart.observe.services import names
 from blackstart.observe.services.model import HostServices, Service
 from blackstart.observe.services.protected import holds_containers

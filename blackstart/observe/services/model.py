@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from blackstart.model.service_target import (
+from blackstart.model.faults.service_target import (
     Manager,
     Namespace,
     ServiceKind,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
-from blackstart.model.fault_parameters import ALL
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.parameters import ALL
+from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.services import names
 from blackstart.observe.services.choice import UNLISTED, Choice, choose

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.site.inventory import Inventory
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,8 +23,8 @@ import pytest
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, TimedOut
-from blackstart.model.printable import printable
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.printable import printable
 from blackstart.observe.suites.model import Hosts, Outcome, Result, Suite, SuiteRun
 from blackstart.pace import paced
 from blackstart.runtime.invocation import module_command

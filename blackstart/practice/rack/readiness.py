@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlencode
 
-from blackstart.model.text import join_first
+from blackstart.model.values.text import join_first
 from blackstart.practice.rack import client, record, ssh
 from blackstart.practice.rack.doors import readiness_ports
 from blackstart.practice.rack.errors import MachineError

@@ -11,7 +11,7 @@ from itertools import chain
 from typing import Any
 from urllib.parse import urlencode
 
-from blackstart.model.drift_mark import MARK, print_marker_command
+from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.practice.rack import client, record, ssh
 from blackstart.practice.rack.doors import readiness_ports
 from blackstart.practice.rack.errors import HostError, RackError

@@ -14,8 +14,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.model.power_history import Change, PowerStep
-from blackstart.model.practice_ups import Course, Order, Traits
+from blackstart.model.faults.practice_ups import Course, Order, Traits
+from blackstart.model.outages.power_history import Change, PowerStep
 from blackstart.pace import paced
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.redfish import PowerSwitch

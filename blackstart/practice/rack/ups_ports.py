@@ -13,8 +13,8 @@ from contextlib import suppress
 from aiohttp import web
 from pydantic import ValidationError
 
-from blackstart.model.power_history import check_history
-from blackstart.model.practice_ups import PATH, Order
+from blackstart.model.faults.practice_ups import PATH, Order
+from blackstart.model.outages.power_history import check_history
 from blackstart.pace import paced
 from blackstart.practice.rack import ssh
 from blackstart.practice.rack.errors import MachineError

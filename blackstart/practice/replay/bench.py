@@ -21,11 +21,11 @@ from typing import IO, Any
 from ruamel.yaml import YAML
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.drift_mark import MARK, print_marker_command
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.saved_text import decode
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.faults.drift_mark import MARK, print_marker_command
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.encodings import decode
 from blackstart.practice.replay.model import Changes, DrillOf, Step
 from blackstart.practice.replay.records import Drilled, Verified
 from blackstart.runtime.invocation import module_command, pytest_command

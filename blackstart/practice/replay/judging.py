@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.model.act import parse_act
-from blackstart.model.finding import Severity
-from blackstart.model.impact import scope_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.impact import scope_of
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 from blackstart.practice.replay.known import CLUSTER
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.model import Claim, Drift, Key

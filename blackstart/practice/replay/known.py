@@ -15,9 +15,9 @@ from blackstart.drills.invariants import (
     no_oom_kills,
 )
 from blackstart.drills.safety.guard import NEVER_WAIVED, guard_names
-from blackstart.model.act import parse_act
-from blackstart.model.inventory import Inventory
-from blackstart.model.redundancy import declared_guest_clusters
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.redundancy import declared_guest_clusters
 
 OF_EVERY_DRILL = ("reverted", "healed", "never-down", "stop-condition")
 """The judgements that every drill makes in addition to its invariants."""

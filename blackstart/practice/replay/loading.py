@@ -14,7 +14,7 @@ from blackstart.loader.file import (
     validate_document,
     with_line_numbers,
 )
-from blackstart.model.document import did_you_mean
+from blackstart.model.site.document import did_you_mean
 from blackstart.practice.replay.known import Known
 from blackstart.practice.replay.model import Drift, Incident
 from blackstart.practice.replay.rules import problems

@@ -8,8 +8,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.parts import Hostname, Label, Part
-from blackstart.model.quantities import duration_range_validator
+from blackstart.model.site.sections import Hostname, Label, Part
+from blackstart.model.values.durations import duration_range_validator
 
 Key = tuple[str, str]
 """A check or invariant, and its target."""

@@ -11,10 +11,10 @@ from typing import TypeVar
 from pydantic import ValidationError
 
 from blackstart.errors import UsageError
-from blackstart.model.finding import Finding
-from blackstart.model.observed import Record
-from blackstart.model.questions import repeats_comparison
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.values.observed import Record
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.model import Key
 

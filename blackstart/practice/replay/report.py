@@ -12,8 +12,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.practice.replay.judging import Foresight, Outcome
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.scoring import Score

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from blackstart.errors import BlackstartError, Refusal, Unproven
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.judging import GO, label
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.model import Changes, DrillOf, Step

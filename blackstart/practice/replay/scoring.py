@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.values.observed import Record
 from blackstart.practice.replay.judging import Outcome
 
 

@@ -16,8 +16,8 @@ from blackstart.drills.faults.redeploying import (
     parse_container,
 )
 from blackstart.drivers.base import CommandResult
-from blackstart.model.inventory import ComposeProject
-from blackstart.model.undo import Redeploy
+from blackstart.model.faults.undo import Redeploy
+from blackstart.model.site.inventory import ComposeProject
 from blackstart.practice.simulation.world import SERVING, World
 
 CREATED = "2026-11-01T10:00:00.123456789Z"

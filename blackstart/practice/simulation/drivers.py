@@ -15,14 +15,19 @@ from blackstart.drivers.absent import WHY, NoClusterView
 from blackstart.drivers.base import BackOn, CommandResult, PowerState, Site
 from blackstart.drivers.power import PreferredPower
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.circumstances import Vitals
-from blackstart.model.deadman import DeadMan
-from blackstart.model.facts import CertificateFacts, GuestFacts, Observed, unknown_record
-from blackstart.model.guest_ids import has_queryable_hypervisor, proxmox_cluster_members
-from blackstart.model.proxmox_facts import Volume
-from blackstart.model.samples import Sample, Series, certain_downtime_periods, longest_silence_s
-from blackstart.model.subjects import subjects_of
-from blackstart.model.undo import Undo
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.undo import Undo
+from blackstart.model.hypervisors.guest_ids import has_queryable_hypervisor, proxmox_cluster_members
+from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.outages.samples import (
+    Sample,
+    Series,
+    certain_downtime_periods,
+    longest_silence_s,
+)
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
+from blackstart.model.snapshots.precondition_facts import Vitals
 from blackstart.practice.simulation.imports import IDLE_MIB
 from blackstart.practice.simulation.shell import Shell, answer_libvirt_hooks_script
 from blackstart.practice.simulation.snapshot import (

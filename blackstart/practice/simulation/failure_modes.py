@@ -19,13 +19,13 @@ from blackstart.loader.file import (
     validate_document,
     with_line_numbers,
 )
-from blackstart.model.document import Path as Place
-from blackstart.model.document import Problem, did_you_mean
-from blackstart.model.inventory import Inventory
-from blackstart.model.parts import NoAddress
-from blackstart.model.quantities import parse_duration
-from blackstart.model.steps import Change, Undo
-from blackstart.model.subjects import subjects_of
+from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.document import Path as Place
+from blackstart.model.site.document import Problem, did_you_mean
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.sections import NoAddress
+from blackstart.model.values.durations import parse_duration
 
 
 def _parse_seconds(given: object) -> object:

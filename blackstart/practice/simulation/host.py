@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.faults.memory_fill import CHUNK_MIB, FillMemory
 from blackstart.drills.faults.unit_hold import ReleaseUnit
-from blackstart.model.inventory import Inventory
-from blackstart.model.steps import C, Change, Export, Undo
+from blackstart.model.faults.steps import C, Change, Export, Undo
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.clock import SimulatedClock
 
 RETURNS_S = 2.0

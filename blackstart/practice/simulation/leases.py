@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 LEASE_S = 120.0
 MANAGED = "networkctl --no-legend list eth0 | grep -q configur"

@@ -22,15 +22,15 @@ from blackstart.copies.rehearsal.file_restore import (
 )
 from blackstart.drills.faults.steps import example_steps, simulated_answers
 from blackstart.drills.faults.units import unit_state_command as units_question
-from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
-from blackstart.model.deadman import RUN, DeadMan
-from blackstart.model.fault_table import faults
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.guest_tools import TOOLS, GuestId, Tool
-from blackstart.model.inventory import Inventory
-from blackstart.model.mount_answer import mount_probe_command
-from blackstart.model.steps import ANY, Change, Simulated, Step, Undo
-from blackstart.model.undo import StartGuest, StartUnit
+from blackstart.model.faults.changes import RestartUnit, RunOwn, StopGuest, StopUnit
+from blackstart.model.faults.deadman import RUN, DeadMan
+from blackstart.model.faults.steps import ANY, Change, Simulated, Step, Undo
+from blackstart.model.faults.table import faults
+from blackstart.model.faults.undo import StartGuest, StartUnit
+from blackstart.model.hosts.mount_probe import mount_probe_command
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.site.inventory import Inventory
 
 UNIT, PATH, VMID = "unit-5137.service", "/sample/7351", 735173517
 Samples = Mapping[str, tuple[str, str]]

@@ -30,12 +30,11 @@ from blackstart.drills.faults.steps import step_classes_by_kind
 from blackstart.drills.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
-from blackstart.model.deadman import FIRED
-from blackstart.model.drift_mark import MARK, print_marker_command
-from blackstart.model.guest_ids import find_declared_guest, guest_id_and_tool
-from blackstart.model.guest_tools import ROWS
-from blackstart.model.mount_answer import KILLED, MountState
-from blackstart.model.service_units import (
+from blackstart.model.faults.deadman import FIRED
+from blackstart.model.faults.drift_mark import MARK, print_marker_command
+from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.hosts.mount_probe import KILLED, MountState
+from blackstart.model.hosts.service_units import (
     COROSYNC_UNITS,
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
@@ -43,7 +42,8 @@ from blackstart.model.service_units import (
     LIBVIRT_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.steps import Change, Undo
+from blackstart.model.hypervisors.guest_ids import find_declared_guest, guest_id_and_tool
+from blackstart.model.hypervisors.guest_tools import ROWS
 from blackstart.observe.collect.dhcp_clients import READ_CLIENT_LOG, READ_MAAS_BACKENDS
 from blackstart.practice.simulation import compose
 from blackstart.practice.simulation.host import SimulatedHost

@@ -10,8 +10,42 @@ from typing import Any, TypeVar
 
 from blackstart.drivers.absent import WHY
 from blackstart.drivers.base import Clock
-from blackstart.model.address_rows import non_maas_dhcp_servers
-from blackstart.model.circumstances import (
+from blackstart.model.hosts.boot import FstabLine, HostBootFacts
+from blackstart.model.hosts.mount_probe import MountState
+from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
+from blackstart.model.hosts.power import HostPower, ShutdownHook, UpsSoftware, WatchedUps
+from blackstart.model.hypervisors.guest_ids import (
+    guest_id_and_tool,
+    has_queryable_hypervisor,
+    proxmox_cluster_members,
+)
+from blackstart.model.hypervisors.proxmox_facts import (
+    ClusterVotes,
+    GuestPlan,
+    ProxmoxFacts,
+    ProxmoxGuest,
+    QuorumDevice,
+    unknown_proxmox_facts,
+)
+from blackstart.model.network.address_rows import non_maas_dhcp_servers
+from blackstart.model.network.dhcp_facts import DhcpFacts, HostEntry, LeaseTrial
+from blackstart.model.network.maas_facts import MaasFacts, MaasVersion
+from blackstart.model.outages.subjects import hosts_with_ssh_login, mounts_to_probe
+from blackstart.model.site.inventory import Inventory, NfsMount
+from blackstart.model.snapshots.facts import (
+    CertificateFacts,
+    ComposeFacts,
+    Container,
+    GuestFacts,
+    HostFacts,
+    Mount,
+    Observed,
+    ProxmoxClusterFacts,
+    SiteFacts,
+    unknown_record,
+)
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
+from blackstart.model.snapshots.precondition_facts import (
     Capacity,
     Here,
     HighAvailability,
@@ -24,42 +58,8 @@ from blackstart.model.circumstances import (
     Store,
     Work,
 )
-from blackstart.model.dhcp_facts import DhcpFacts, HostEntry, LeaseTrial
-from blackstart.model.facts import (
-    CertificateFacts,
-    ComposeFacts,
-    Container,
-    GuestFacts,
-    HostFacts,
-    Mount,
-    Observed,
-    ProxmoxClusterFacts,
-    SiteFacts,
-    unknown_record,
-)
-from blackstart.model.families import bracket_ipv6
-from blackstart.model.guest_ids import (
-    guest_id_and_tool,
-    has_queryable_hypervisor,
-    proxmox_cluster_members,
-)
-from blackstart.model.host_boot import FstabLine, HostBootFacts
-from blackstart.model.host_power import HostPower, ShutdownHook, UpsSoftware, WatchedUps
-from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
-from blackstart.model.maas_facts import MaasFacts, MaasVersion
-from blackstart.model.mount_answer import MountState
-from blackstart.model.open_writes import HostWrites, ServerQuery
-from blackstart.model.proxmox_facts import (
-    ClusterVotes,
-    GuestPlan,
-    ProxmoxFacts,
-    ProxmoxGuest,
-    QuorumDevice,
-    unknown_proxmox_facts,
-)
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.subjects import hosts_with_ssh_login, mounts_to_probe
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.practice.simulation.leases import LEASE_S, SERVER
 from blackstart.practice.simulation.world import World
 

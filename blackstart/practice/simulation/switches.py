@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.switches.base import Switch
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.readiness import PowerOnSetting
+from blackstart.model.snapshots.readiness import PowerOnSetting
 
 if TYPE_CHECKING:
     from blackstart.practice.simulation.world import World

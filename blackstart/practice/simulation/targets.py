@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from blackstart.model.consents import could_consent
-from blackstart.model.fault_table import kind_of
-from blackstart.model.hosting import dhcp_hosts, dns_hosts, has_guests
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.table import kind_of
+from blackstart.model.site.consents import could_consent
+from blackstart.model.site.hosting import dhcp_hosts, dns_hosts, has_guests
+from blackstart.model.site.inventory import Inventory
 
 
 def suitable_targets(

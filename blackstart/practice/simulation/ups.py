@@ -9,8 +9,8 @@ import math
 from dataclasses import dataclass
 
 from blackstart.errors import Rejected
-from blackstart.model.power_history import Change
-from blackstart.model.practice_ups import Course, Order
+from blackstart.model.faults.practice_ups import Course, Order
+from blackstart.model.outages.power_history import Change
 from blackstart.practice.simulation.snapshot import host_boot_facts, observed
 from blackstart.practice.simulation.world import TICK_S, World
 from blackstart.predict.power.play import play

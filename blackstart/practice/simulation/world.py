@@ -15,14 +15,18 @@ from urllib.parse import urlsplit
 
 from blackstart.drills.safety.deadman import TICK_S as LOOKS_EVERY_S
 from blackstart.drivers.base import CommandResult
-from blackstart.model.families import endpoint_parts
-from blackstart.model.guest_ids import guest_id_and_tool, hypervisor_of, proxmox_cluster_members
-from blackstart.model.hosting import docker_hosts, has_guests, maas_hosts
-from blackstart.model.inventory import Guest, Inventory, NfsMount, Node
-from blackstart.model.mount_answer import PORTS, MountState
-from blackstart.model.practice_ups import Course
-from blackstart.model.subjects import MAAS_API, guest_hosting_subject
-from blackstart.model.undo import Undo
+from blackstart.model.faults.practice_ups import Course
+from blackstart.model.faults.undo import Undo
+from blackstart.model.hosts.mount_probe import PORTS, MountState
+from blackstart.model.hypervisors.guest_ids import (
+    guest_id_and_tool,
+    hypervisor_of,
+    proxmox_cluster_members,
+)
+from blackstart.model.outages.subjects import MAAS_API, guest_hosting_subject
+from blackstart.model.site.hosting import docker_hosts, has_guests, maas_hosts
+from blackstart.model.site.inventory import Guest, Inventory, NfsMount, Node
+from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.practice.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.host import SimulatedHost, Unit

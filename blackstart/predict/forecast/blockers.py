@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind
-from blackstart.model.finding import Finding, Severity
-from blackstart.model.guest_volumes import volumes_opened_at_start
-from blackstart.model.verdict import Verdict
+from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind
+from blackstart.model.results.finding import Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.graph.builder import BootInputs
 
 START_CHECKS = frozenset(

@@ -12,14 +12,14 @@ from functools import partial
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import call_with_timeout, gather
 from blackstart.errors import DriverError, describe_error
-from blackstart.model.act import COLD_START, REBOOT, UPGRADE
-from blackstart.model.facts import SiteFacts
-from blackstart.model.finding import Finding
-from blackstart.model.guest_ids import find_declared_guest, proxmox_cluster_members
-from blackstart.model.impact import Disruption, impact
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.hypervisors.guest_ids import find_declared_guest, proxmox_cluster_members
+from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.operation import COLD_START, REBOOT, UPGRADE
+from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.results.finding import Finding
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.predict.forecast.blockers import blocked_guests, with_blocked_guests
 from blackstart.predict.forecast.critical_path import longest_chain, suggest_speedups

@@ -14,11 +14,11 @@ from math import ceil
 from statistics import median
 from typing import cast
 
-from blackstart.model.boot_graph import BootGraphPartKind, Part
-from blackstart.model.guest_ids import guest_id_and_tool, hypervisor_of
-from blackstart.model.incus_guests import DELAY, PRIORITY, instance_cli_arguments
-from blackstart.model.inventory import Guest, Node
-from blackstart.model.quantities import format_duration_compact
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
+from blackstart.model.hypervisors.incus_guests import DELAY, PRIORITY, instance_cli_arguments
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Part
+from blackstart.model.site.inventory import Guest, Node
+from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.forecast.drill_times import reached_shutdown_timeout
 from blackstart.predict.forecast.journal_times import seconds_until_guests_start
 from blackstart.predict.forecast.model import (

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from statistics import median
 
-from blackstart.model.boot_graph import BootGraphPartKind
-from blackstart.model.guest_ids import hypervisor_of
+from blackstart.model.hypervisors.guest_ids import hypervisor_of
+from blackstart.model.outages.boot_graph import BootGraphPartKind
 from blackstart.predict.forecast.intervals import Sample
 from blackstart.predict.forecast.journal_times import Logged
 from blackstart.predict.forecast.model import PastDrill

@@ -9,12 +9,12 @@ from math import exp, log
 from statistics import median
 from typing import NamedTuple
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Part
-from blackstart.model.facts import SiteFacts
-from blackstart.model.fault_table import kind_of
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import subjects_of
+from blackstart.model.faults.table import kind_of
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Part
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.drill_times import Replay
 from blackstart.predict.forecast.intervals import (
     Sample,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.model.observed import Record
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import Chain, Forecast, Proposal
 
 SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cache
 from statistics import median
 
-from blackstart.model.boot_graph import BootGraphPartKind, Part
-from blackstart.model.host_units import mount_unit
+from blackstart.model.hosts.units import mount_unit
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Part
 from blackstart.predict.forecast.intervals import Sample
 from blackstart.predict.forecast.past_boots import Boot, PastBoots, boots_with_host
 from blackstart.predict.forecast.timing import STOP, Layout

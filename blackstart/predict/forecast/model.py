@@ -13,9 +13,9 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.act import Act
-from blackstart.model.observed import Record
-from blackstart.model.quantities import format_duration
+from blackstart.model.outages.operation import Act
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import Record
 
 COVERAGE = 0.9
 """The share of recovery times that forecast intervals are meant to contain."""

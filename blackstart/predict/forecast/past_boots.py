@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Literal, NamedTuple
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 LATE_S = 180.0
 """Anything that starts more than this long after a boot finished is not part of that boot."""

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Literal
 
-from blackstart.model.act import COLD_START, REBOOT, UPGRADE
-from blackstart.model.boot_graph import BootGraphPartKind
-from blackstart.model.quantities import format_duration
-from blackstart.model.service_outages import SERVICES
-from blackstart.model.text import count
+from blackstart.model.outages.boot_graph import BootGraphPartKind
+from blackstart.model.outages.operation import COLD_START, REBOOT, UPGRADE
+from blackstart.model.outages.service_outages import SERVICES
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import count
 from blackstart.predict.forecast.drill_times import Replay
 from blackstart.predict.forecast.estimates import (
     NOTHING,

@@ -31,10 +31,10 @@ from blackstart.drivers.sections import (
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced_seconds
 from blackstart.predict.forecast.past_boots import (
     LATE_S,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from blackstart.model.quantities import format_duration, format_duration_compact
-from blackstart.model.text import join_first
+from blackstart.model.values.durations import format_duration, format_duration_compact
+from blackstart.model.values.text import join_first
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.forecast.model import (
     Basis,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.model.service_outages import HostOutages
+from blackstart.model.outages.service_outages import HostOutages
 from blackstart.predict.forecast.estimates import RETURNS
 from blackstart.predict.forecast.intervals import (
     Sample,

@@ -12,14 +12,20 @@ from functools import cached_property
 from itertools import pairwise
 from typing import NamedTuple
 
-from blackstart.model.act import COLD_START, REBOOT
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, LinkKind, Part, Support
-from blackstart.model.facts import SiteFacts
-from blackstart.model.guest_ids import guest_id_and_tool, hypervisor_of
-from blackstart.model.guest_volumes import parse_property_string
-from blackstart.model.hypervisor import StartTurn
-from blackstart.model.impact import Disruption, impact
-from blackstart.model.inventory import Inventory
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
+from blackstart.model.hypervisors.guest_volumes import parse_property_string
+from blackstart.model.hypervisors.hypervisor import StartTurn
+from blackstart.model.outages.boot_graph import (
+    BootGraph,
+    BootGraphPartKind,
+    LinkKind,
+    Part,
+    Support,
+)
+from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.operation import COLD_START, REBOOT
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.model import SETTINGS, Occasion
 
 BOOTS_NODES = (REBOOT, "power-cut", "hard-reset", COLD_START, "ups-shutdown")

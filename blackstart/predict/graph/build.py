@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Part
-from blackstart.model.families import endpoint_parts
-from blackstart.model.inventory import Service
-from blackstart.model.subjects import subject
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Part
+from blackstart.model.outages.subjects import subject
+from blackstart.model.site.inventory import Service
+from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.predict.graph.builder import BootInputs, GraphBuilder, part_id
 from blackstart.predict.graph.guests import add_guests, dhcp_servers
 from blackstart.predict.graph.hosts import add_hosts, find_machine_at

@@ -6,18 +6,25 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from blackstart.model.address_map import Source, address_map
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part, Unknown
-from blackstart.model.cause import Cause
-from blackstart.model.circumstances import HighAvailability
-from blackstart.model.cluster import Health
-from blackstart.model.facts import SiteFacts
-from blackstart.model.families import canonical_address
-from blackstart.model.host_boot import FstabLine, HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, propagate_unknown
-from blackstart.model.proxmox_facts import ProxmoxFacts, StorageDefinition
-from blackstart.model.subjects import mounts_to_probe
+from blackstart.model.hosts.boot import FstabLine, HostBootFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, StorageDefinition
+from blackstart.model.network.address_map import Source, address_map
+from blackstart.model.outages.boot_graph import (
+    BootGraph,
+    BootGraphPartKind,
+    Link,
+    LinkKind,
+    Part,
+    Unknown,
+)
+from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Health
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.precondition_facts import HighAvailability
+from blackstart.model.values.ip_addresses import canonical_address
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.etcd import k3s_cluster
 
 # --- Inputs.

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind
-from blackstart.model.observed import Record
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind
+from blackstart.model.values.observed import Record
 
 _STORAGE_KINDS = (BootGraphPartKind.MOUNT, BootGraphPartKind.STORE)
 _SERVER_KINDS = (BootGraphPartKind.DNS, BootGraphPartKind.DHCP)

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from blackstart.model.boot_graph import SEEN, BootGraph, BootGraphPartKind
-from blackstart.model.cluster import Cluster
-from blackstart.model.observed import Record
-from blackstart.model.subjects import subject
+from blackstart.model.outages.boot_graph import SEEN, BootGraph, BootGraphPartKind
+from blackstart.model.outages.subjects import subject
+from blackstart.model.snapshots.cluster import Cluster
+from blackstart.model.values.observed import Record
 
 _CAN_FAIL = (
     *(

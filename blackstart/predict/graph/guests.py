@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise
 
-from blackstart.model.boot_graph import BootGraphPartKind, Link, LinkKind, Part
-from blackstart.model.circumstances import Managed
-from blackstart.model.guest_ids import Identity, guest_id_and_tool, hypervisor_of
-from blackstart.model.guest_volumes import volumes_opened_at_start
-from blackstart.model.hypervisor import StartTurn
-from blackstart.model.inventory import Guest
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.subjects import subject
+from blackstart.model.hypervisors.guest_ids import Identity, guest_id_and_tool, hypervisor_of
+from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
+from blackstart.model.hypervisors.hypervisor import StartTurn
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.subjects import subject
+from blackstart.model.site.inventory import Guest
+from blackstart.model.snapshots.precondition_facts import Managed
 from blackstart.predict.graph.builder import NOT_READ, GraphBuilder, part_id
 from blackstart.predict.graph.hosts import add_mount_holding, add_server_dependency
 

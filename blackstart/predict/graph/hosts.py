@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.model import mounting
-from blackstart.model.address_map import address_map
-from blackstart.model.boot_graph import BootGraphPartKind, Link, LinkKind, Part
-from blackstart.model.closed import is_nas_without_login
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.host_boot import FstabLine
-from blackstart.model.inventory import Inventory, NfsMount
-from blackstart.model.subjects import mounts_to_probe, subject
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import FstabLine
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.network.address_map import address_map
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.subjects import mounts_to_probe, subject
+from blackstart.model.site.inventory import Inventory, NfsMount
+from blackstart.model.site.without_ssh import is_nas_without_login
 from blackstart.observe.clusters.kinds.proxmox import cluster_from_api
 from blackstart.predict.graph.builder import NOT_READ, GraphBuilder, part_id
 from blackstart.predict.graph.spec import (
@@ -47,7 +47,7 @@ def add_server_dependency(
     builder.add_dependency(
         asker, part, f"connects to {server}", *evidence, *([known] if known else [])
     )
-    if not mounting.is_ip_address(server) and _hosts_file_entry(builder, host, server) is None:
+    if not fstab.is_ip_address(server) and _hosts_file_entry(builder, host, server) is None:
         name = _add_name_lookup(builder, host, full_name(builder.given.inventory, server))
         builder.add_dependency(asker, name, f"must resolve the server name {server}", *evidence)
 
@@ -64,7 +64,7 @@ def find_machine_at(builder: GraphBuilder, server: str) -> tuple[str, str | None
     A name is looked up in the inventory, then in the DNS answers. An undeclared machine becomes an
     ``outside`` part.
     """
-    if mounting.is_ip_address(server):
+    if fstab.is_ip_address(server):
         return builder.find_part_at_address(server)
     inventory, facts = builder.given.inventory, builder.given.facts
     fqdn = full_name(inventory, server)
@@ -236,7 +236,7 @@ def _add_network_mounts(builder: GraphBuilder, host: str) -> None:
     """Add a host's network mounts and bind mounts of them; local mounts are added on demand."""
     entries = {line.path: line for line in fstab_of(builder, host)}
     for line in entries.values():
-        if mounting.is_network_mount(mounting.follow_bind_mount(line, entries.values())):
+        if fstab.is_network_mount(fstab.follow_bind_mount(line, entries.values())):
             _add_mount(builder, host, line, entries)
 
 
@@ -251,7 +251,7 @@ def _add_mount(
         Part(id=mount, kind=BootGraphPartKind.MOUNT, label=line.path, host=host, evidence=(cited,))
     )
     builder.add_dependency(mount, subject("node", host), f"is mounted by {host}", cited)
-    for server in mounting.mount_servers(line)[:1] if mounting.is_network_mount(line) else ():
+    for server in fstab.mount_servers(line)[:1] if fstab.is_network_mount(line) else ():
         add_server_dependency(builder, host, mount, server, cited)
     # A mount needs the mount that holds its mount point, and the one that holds a bind source.
     others = [path for path in entries if path != line.path]
@@ -270,7 +270,7 @@ def _link_boot_to_mount(
     boot = part_id(BootGraphPartKind.BOOT, host)
     if not builder.has_part(boot):
         return
-    if mounting.is_required_for_boot(line):
+    if fstab.is_required_for_boot(line):
         builder.add_dependency(boot, mount, f"waits for {line.path}, which is not nofail", cited)
     else:
         wants, why = LinkKind.WANTS, f"continues without {line.path}"

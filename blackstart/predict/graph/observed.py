@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from blackstart.model.boot_graph import BootGraphPartKind, Link, LinkKind, Order, Part
-from blackstart.model.host_units import mount_unit
-from blackstart.model.races import Dependency, Race, SurvivedDelays, Use
+from blackstart.model.hosts.races import Dependency, Race, SurvivedDelays, Use
+from blackstart.model.hosts.units import mount_unit
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Order, Part
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import Machine, find_clients, machines_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from blackstart.model.boot_graph import SEEN, BootGraph, BootGraphPartKind, Link, Order
-from blackstart.model.boot_schedule import BootPrediction, Expected, Own, derive_start_durations
-from blackstart.model.cause import Cause
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.redundancy import declared_guest_clusters
-from blackstart.model.subjects import subjects_of
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.boot_graph import SEEN, BootGraph, BootGraphPartKind, Link, Order
+from blackstart.model.outages.boot_schedule import (
+    BootPrediction,
+    Expected,
+    Own,
+    derive_start_durations,
+)
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.redundancy import declared_guest_clusters
+from blackstart.model.values.observed import Record
 from blackstart.predict.graph.cycles import (
     BootDependencyCycle,
     find_boot_dependency_cycles,

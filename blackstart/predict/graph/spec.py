@@ -1,23 +1,23 @@
-"""Helpers for mounts in the boot graph; ``model.mounting`` interprets the entries of fstab."""
+"""Helpers for mounts in the boot graph; ``model.hosts.fstab`` interprets the entries of fstab."""
 
 from __future__ import annotations
 
 from posixpath import normpath
 
-from blackstart.model import mounting
-from blackstart.model.host_boot import FstabLine
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import FstabLine
 
 
 def mount_server(spec: str, fstype: str) -> str | None:
     """Return the address or name of a mount's first server; ``None`` if it names none."""
-    return mounting.server_in(spec, fstype) or None
+    return fstab.server_in(spec, fstype) or None
 
 
 def is_mounted_at_boot(line: FstabLine) -> bool:
     """Return whether an fstab entry is a file system mounted at boot or on first access."""
     return (
-        mounting.is_mounted_automatically(line)
-        and not mounting.is_swap(line)
+        fstab.is_mounted_automatically(line)
+        and not fstab.is_swap(line)
         and line.path.startswith("/")
     )
 

@@ -9,8 +9,8 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import NOT_REACHED, SectionOutput
 from blackstart.errors import DriverError
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.observe.collect.host.boot import DEADLINE_S, GRACE_S, SECTIONS, parse_boot_facts
 from blackstart.observe.collect.host.timeouts import is_timeout, run_with_retry
 

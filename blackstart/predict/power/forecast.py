@@ -10,14 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, Record
-from blackstart.model.power_history import Loss, describe_power_history
-from blackstart.model.quantities import format_duration_compact
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.text import join_with_and
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.outages.power_history import Loss, describe_power_history
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.values.durations import format_duration_compact
+from blackstart.model.values.observed import Observed, Record
+from blackstart.model.values.text import join_with_and
 from blackstart.predict.power.model import Number, PowerOutlook, Race
 from blackstart.predict.power.outlook import calculate_outlook
 from blackstart.predict.power.setup import build_power_setup

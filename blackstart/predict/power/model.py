@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.model.observed import Record
-from blackstart.model.power_history import Change, Loss, Outcome, PowerStep
-from blackstart.model.quantities import format_duration_compact
-from blackstart.model.text import join_with_and
+from blackstart.model.outages.power_history import Change, Loss, Outcome, PowerStep
+from blackstart.model.values.durations import format_duration_compact
+from blackstart.model.values.observed import Record
+from blackstart.model.values.text import join_with_and
 
 
 class Edge(Record):

@@ -9,14 +9,14 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache, cached_property
 from itertools import groupby, pairwise, product
 
-from blackstart.model.power_history import (
+from blackstart.model.outages.power_history import (
     LONGEST_WAIT_S,
     PowerStep,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.model.quantities import format_duration_compact
+from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.power.model import Edge, Losing, Need, Number, PowerOutlook, Race, Window
 from blackstart.predict.power.play import USUAL_PHASE, agreed_state_changes, simulate_sequence
 from blackstart.predict.power.remedies import CAUSES, Remedies

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.observed import Record
 from blackstart.predict.power import report as text
 from blackstart.predict.power.forecast import PowerForecast, format_input_with_source
 from blackstart.predict.power.picture import draw_timeline

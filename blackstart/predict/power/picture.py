@@ -13,7 +13,7 @@ from itertools import accumulate, pairwise
 from textwrap import shorten, wrap
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from blackstart.model.quantities import format_duration_compact
+from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.power.forecast import PowerForecast
 from blackstart.predict.power.report import explanation_sentences, headline
 from blackstart.ui.web import printable

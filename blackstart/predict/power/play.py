@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
-from blackstart.model.power_history import Change, Outcome, PowerStep, check_history
+from blackstart.model.outages.power_history import Change, Outcome, PowerStep, check_history
 from blackstart.predict.power.remedies import Remedies
 from blackstart.predict.power.rules import DECIDED, Run, run
 from blackstart.predict.power.topology import PowerSetup

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.predict.power.topology import Seconds
 
 NO_VALUE = 65535

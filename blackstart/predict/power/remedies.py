@@ -6,10 +6,10 @@ import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
-from blackstart.model.host_power import HOOK_TIMEOUT_S
-from blackstart.model.observed import Observed
-from blackstart.model.power_history import Edit, Loss, PowerStep, mains_failure_event
-from blackstart.model.text import join_with_and
+from blackstart.model.hosts.power import HOOK_TIMEOUT_S
+from blackstart.model.outages.power_history import Edit, Loss, PowerStep, mains_failure_event
+from blackstart.model.values.observed import Observed
+from blackstart.model.values.text import join_with_and
 from blackstart.predict.power.rules import Harm, MonitorPlan, Plan, Run, run
 from blackstart.predict.power.topology import Monitor, PowerSetup
 from blackstart.predict.power.unknowns import PossibleSetups

@@ -12,8 +12,8 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.model.power_history import describe_power_history
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.power_history import describe_power_history
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.power.forecast import (
     Kind,
     PowerForecast,

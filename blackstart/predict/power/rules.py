@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from heapq import heappop, heappush
 from typing import Any, NamedTuple
 
-from blackstart.model.host_power import HOOK_TIMEOUT_S
-from blackstart.model.power_history import PowerStep
+from blackstart.model.hosts.power import HOOK_TIMEOUT_S
+from blackstart.model.outages.power_history import PowerStep
 
 HOOK_LIMIT_S = HOOK_TIMEOUT_S
 """systemd's default timeout for shutdown hooks; an alias that users' checks import."""

@@ -9,20 +9,20 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, TypeVar
 
-from blackstart.model import mounting
-from blackstart.model.cause import Cause
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_power import (
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.power import (
     ShutdownHook,
     UpsSoftware,
     WatchedUps,
     machine_meant,
     sleep_seconds,
 )
-from blackstart.model.inventory import Inventory, PowerSupply
-from blackstart.model.observed import Observed
-from blackstart.model.text import join_with_and
-from blackstart.model.versions import is_version_at_least
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.inventory import Inventory, PowerSupply
+from blackstart.model.values.observed import Observed
+from blackstart.model.values.text import join_with_and
+from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.readings import UpsReadings, parse_ups_reading
 from blackstart.predict.power.topology import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
 from blackstart.runtime.invocation import blackstart_command
@@ -367,7 +367,7 @@ def _file_servers_of(site: SiteUpsUnits, name: str) -> tuple[str, ...]:
     servers = {it.server for it in site.inventory.mounts.values() if it.host == name}
     facts = site.hosts.get(name)
     for mount in (facts.mounted.value if facts is not None else None) or ():
-        if written := mounting.server_in(mount.source, mount.fstype):
+        if written := fstab.server_in(mount.source, mount.fstype):
             servers.add(resolve_machine_name(written, name, site.inventory, site.hosts))
     return tuple(node for node in site.inventory.nodes if node in servers and node != name)
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Literal
 
-from blackstart.model.cause import Cause
-from blackstart.model.host_power import HOOK_TIMEOUT_S
-from blackstart.model.observed import Observed, Record
+from blackstart.model.hosts.power import HOOK_TIMEOUT_S
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed, Record
 
 Seconds = Observed[float]
 

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from blackstart.model.cause import Cause
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.versions import is_version_at_least
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed, unknown_fact
+from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.rules import (
     APCUPSD_FAST_POLL_S,
     MachinePlan,

@@ -7,10 +7,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from blackstart.loader.stored import UnusableFile
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Severity
-from blackstart.model.subjects import hosts_with_login
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import Assessment, assess_in_place
 from blackstart.observe.hoststate.changes import StateChanges
 from blackstart.observe.hoststate.diagnosis import with_diagnoses

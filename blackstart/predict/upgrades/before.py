@@ -7,9 +7,9 @@ from datetime import timedelta
 from pathlib import Path
 
 from blackstart.loader.stored import UnusableFile
-from blackstart.model.finding import Severity
-from blackstart.model.subjects import hosts_with_login
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import StateChanges
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState

@@ -22,10 +22,10 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import DriverError
-from blackstart.model.cause import Cause
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import Observed, propagate_unknown, unknown_record
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed, propagate_unknown, unknown_record
 from blackstart.observe.collect.host.access import with_access_checks
 from blackstart.observe.collect.host.modules import IN_USE
 from blackstart.observe.collect.host.subject import Lines, Reader, derive_fact

@@ -11,9 +11,9 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_fact
-from blackstart.model.subjects import AT_ONCE, host_batch_count
+from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.assessment import assess_in_place
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.logs import read_logs

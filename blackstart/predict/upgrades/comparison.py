@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from blackstart.model.finding import Breaks, Finding, Origin, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.categories import category_of, known_categories
 from blackstart.observe.hoststate.recovery import Status

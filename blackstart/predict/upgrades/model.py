@@ -9,7 +9,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 DIGEST = r"^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$"
 Digest = Annotated[str, Field(pattern=DIGEST)]

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.act import REBOOT, Act
-from blackstart.model.address_map import Role, address_map
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.hosting import node_of
-from blackstart.model.impact import impact
-from blackstart.model.inventory import DhcpServer, Inventory, NameServer
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.network.address_map import Role, address_map
+from blackstart.model.outages.impact import impact
+from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.site.hosting import node_of
+from blackstart.model.site.inventory import DhcpServer, Inventory, NameServer
 from blackstart.observe.hoststate.changes import join_first_names
 
 

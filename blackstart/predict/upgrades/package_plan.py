@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood
-from blackstart.model.versions import version_sort_key, without_epoch
+from blackstart.model.values.versions import version_sort_key, without_epoch
 from blackstart.observe.hoststate.model import module_name
 from blackstart.predict.upgrades.pending import (
     DAY_S,

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Literal
 
-from blackstart.model.observed import Observed, Record
+from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.changes import join_first_names
 
 NO_PACKAGE_MANAGER_REASON = "the host uses neither apt nor dnf"

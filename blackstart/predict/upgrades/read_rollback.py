@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import HIDDEN, SectionOutput, ShellFile, shell_section
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.predict.upgrades.rollback import BootMenu, Root
 
 _SH = ShellFile(__file__)

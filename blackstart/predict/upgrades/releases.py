@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.model.versions import version_series
+from blackstart.model.values.versions import version_series
 
 _NUMBERS = {
     **{"stretch": "9", "buster": "10", "bullseye": "11", "bookworm": "12", "trixie": "13"},

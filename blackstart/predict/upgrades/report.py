@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from blackstart.model.finding import Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.upgrades.after import (
     compare_states,
 )

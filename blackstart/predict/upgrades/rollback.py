@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
-from blackstart.model.observed import Observed, Record
-from blackstart.model.races import LostRace
+from blackstart.model.hosts.races import LostRace
+from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.model import HostState
 
 SNAPSHOT_MIB = range(1024, 8192 + 1)

@@ -9,10 +9,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Protocol
 
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Breaks, Finding, Origin, Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.upgrades.order import upgrade_order
 from blackstart.predict.upgrades.rollback import (
     HostReading,

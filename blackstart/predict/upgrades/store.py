@@ -10,8 +10,8 @@ from pathlib import Path
 from pydantic import AwareDatetime, Field
 
 from blackstart.loader.stored import UnusableFile, load_record
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.model.boot_graph import (
+from blackstart.model.outages.boot_graph import (
     BootGraph,
     BootGraphPartKind,
     Link,

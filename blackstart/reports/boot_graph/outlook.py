@@ -12,11 +12,11 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.model.boot_graph import BootGraphPartKind, Link, LinkKind, Order
-from blackstart.model.printable import printable
-from blackstart.model.quantities import format_duration
-from blackstart.model.text import join_first
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Link, LinkKind, Order
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.printable import printable
+from blackstart.model.values.text import join_first
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.graph.cycles import BootDependencyCycle

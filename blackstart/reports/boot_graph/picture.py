@@ -16,10 +16,17 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch, Patch, Rectangle
 from matplotlib.path import Path as Way
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Order, Part
-from blackstart.model.boot_schedule import Expected
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.boot_graph import (
+    BootGraph,
+    BootGraphPartKind,
+    Link,
+    LinkKind,
+    Order,
+    Part,
+)
+from blackstart.model.outages.boot_schedule import Expected
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.graph.cycles import parts_that_never_start
 from blackstart.predict.graph.outlook import Outlook
 from blackstart.reports.boot_graph.layout import (

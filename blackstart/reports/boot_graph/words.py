@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from blackstart.model.boot_graph import BootGraphPartKind, Part
-from blackstart.model.boot_schedule import Expected
-from blackstart.model.quantities import format_duration
-from blackstart.model.text import count
+from blackstart.model.outages.boot_graph import BootGraphPartKind, Part
+from blackstart.model.outages.boot_schedule import Expected
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import count
 from blackstart.predict.graph.cycles import BootDependencyCycle
 from blackstart.predict.graph.outlook import Outlook
 

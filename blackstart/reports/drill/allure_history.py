@@ -15,7 +15,7 @@ from typing import Any
 from allure_commons.model2 import Status
 from allure_commons.utils import md5
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_results import STATUS, drill_of
 from blackstart.reports.drill.contents import Contents
 from blackstart.reports.drill.latest import Latest

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_history import history_id
 from blackstart.reports.drill.allure_results import (
     FAILED_ROWS,

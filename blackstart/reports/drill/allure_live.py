@@ -17,9 +17,9 @@ from allure_commons.model2 import TestResult
 
 from blackstart.drills.safety.terms import Note
 from blackstart.errors import BlackstartError
-from blackstart.model.questions import TITLES
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.questions import TITLES
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.observe.suites.model import Outcome
 from blackstart.reports.drill import story
 from blackstart.reports.drill.directory import Recorded, read_directory

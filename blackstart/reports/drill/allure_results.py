@@ -26,9 +26,9 @@ from allure_commons.model2 import (
 from allure_commons.types import LabelType
 from allure_commons.utils import md5, represent
 
-from blackstart.model.questions import TITLES
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.questions import TITLES
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill import story
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import list_causes

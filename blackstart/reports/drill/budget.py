@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.subjects import Subject
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import Subject
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.summary import Summary
 
 

@@ -15,8 +15,8 @@ from typing import Any
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import JournalError
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.predict.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.budget import Budget, applied_budget

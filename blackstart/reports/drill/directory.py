@@ -14,12 +14,12 @@ from blackstart.drills.safety.afterwards import TOLD
 from blackstart.drills.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
 from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
-from blackstart.model.differences import Difference
-from blackstart.model.facts import SiteFacts
-from blackstart.model.samples import Series
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.subjects import Subject
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.samples import Series
+from blackstart.model.outages.subjects import Subject
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.snapshots.differences import Difference
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.runtime.invocation import blackstart_command
 
 SAMPLES = "samples.json"

@@ -9,7 +9,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from blackstart.drills.safety.drill_cache import READ_ERRORS, code_stamp, drill_stamp
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page

@@ -15,12 +15,12 @@ from pydantic import ValidationError
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import DrillCache
 from blackstart.errors import JournalError
-from blackstart.model.act import COLD_START
-from blackstart.model.observed import Observed, Record
-from blackstart.model.quantities import format_duration
-from blackstart.model.reasons import Reason
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.verdict import MEASURED
+from blackstart.model.outages.operation import COLD_START
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import MEASURED
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import Observed, Record
 from blackstart.predict.forecast.model import (
     SETTINGS,
     STEP,

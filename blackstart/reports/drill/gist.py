@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.model.coverage import Coverage
-from blackstart.model.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.quantities import format_duration
-from blackstart.model.questions import repeats_comparison
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.text import join_first
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import join_first
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import Recorded

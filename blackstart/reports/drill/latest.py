@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from blackstart.model.text import count
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.values.text import count
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import Attempt, Line, open_failures
 from blackstart.reports.history.status import Headline, Status

@@ -12,8 +12,13 @@ from dataclasses import dataclass
 from itertools import pairwise
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from blackstart.model.memory_samples import STEP, BeforeAndDuring, MemoryImpact, MemorySeries
-from blackstart.model.samples import Series, longest_silence_s
+from blackstart.model.outages.memory_samples import (
+    STEP,
+    BeforeAndDuring,
+    MemoryImpact,
+    MemorySeries,
+)
+from blackstart.model.outages.samples import Series, longest_silence_s
 from blackstart.reports.drill.directory import Recorded
 
 FILE_NAME = "memory.svg"

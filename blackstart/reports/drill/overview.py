@@ -13,11 +13,11 @@ from textwrap import shorten
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
-from blackstart.model.host_comparison import COLUMNS
-from blackstart.model.quantities import format_duration
-from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
-from blackstart.model.text import join_first
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.host_comparison import COLUMNS
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import join_first
 from blackstart.predict.forecast.report import measured_score
 from blackstart.predict.power import picture
 from blackstart.predict.power.page import add_forecasts

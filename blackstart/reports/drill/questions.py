@@ -6,12 +6,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.model.coverage import Coverage
-from blackstart.model.fault_table import kind_of
-from blackstart.model.host_comparison import COPY_OF, HostComparison
-from blackstart.model.questions import RESOLVER, ROW_INVARIANTS, Question, repeats_comparison
-from blackstart.model.service_outages import RESOLVERS_STEP, ResolverOutage
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.service_outages import RESOLVERS_STEP, ResolverOutage
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.host_comparison import COPY_OF, HostComparison
+from blackstart.model.results.questions import (
+    RESOLVER,
+    ROW_INVARIANTS,
+    Question,
+    repeats_comparison,
+)
+from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.earlier import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.recovery_times import ProbeOutcome

@@ -10,7 +10,7 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RECOVERY
 from blackstart.reports.drill.recovery_times import Bounds, GuestRecovery
 from blackstart.reports.drill.summary import Summary

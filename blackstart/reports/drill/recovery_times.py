@@ -7,8 +7,7 @@ from dataclasses import dataclass
 
 from pydantic import BaseModel, ConfigDict
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import (
+from blackstart.model.outages.samples import (
     Gap,
     Outage,
     Series,
@@ -18,7 +17,8 @@ from blackstart.model.samples import (
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.model.subjects import Subject
+from blackstart.model.outages.subjects import Subject
+from blackstart.model.values.durations import format_duration
 
 GUEST = "guest/"
 REACHED_BY = ("icmp", "ssh")

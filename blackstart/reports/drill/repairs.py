@@ -7,12 +7,12 @@ from datetime import datetime
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.finding import CAME_BACK
-from blackstart.model.fixes import (
+from blackstart.model.results.finding import CAME_BACK
+from blackstart.model.results.fixes import (
     for_pasting,
     label_of,
 )
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.sites import SiteReview
 from blackstart.reports.findings.deficiency import (

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from xml.etree.ElementTree import Element
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.contents import Contents
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.latest import Latest, latest_results

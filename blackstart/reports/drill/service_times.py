@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import NamedTuple
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.service_outages import HostOutages, ServiceOutage
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.summary import Summary
 
 TITLE = "Outage of each service"

@@ -12,7 +12,7 @@ from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import BlackstartError
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.latest import Latest, latest_results
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import Line, StoredDrill, drills_of_site, group_by_scenario

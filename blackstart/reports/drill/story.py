@@ -16,10 +16,10 @@ from pathlib import Path
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
 from blackstart.drills.safety.journal import Entry
-from blackstart.model.host_comparison import COLUMNS, STEP
-from blackstart.model.quantities import format_duration
-from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.results.host_comparison import COLUMNS, STEP
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.report import format_score, measured_score
 from blackstart.reports.drill import memory_curve, service_times
 from blackstart.reports.drill.directory import (

@@ -21,15 +21,17 @@ from pydantic import (
 
 from blackstart.drills.safety.guards.base import IN_MEMORY
 from blackstart.drills.safety.open_faults import open_plans_in
-from blackstart.model import host_comparison, monitor_results, service_outages, strength
-from blackstart.model.memory_samples import MemoryImpact
-from blackstart.model.monitor_results import Alerting, MonitorResults
-from blackstart.model.quantities import format_duration
-from blackstart.model.questions import repeats_comparison
-from blackstart.model.service_outages import HostOutages, Measure
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.strength import Strength
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.faults import strength
+from blackstart.model.faults.strength import Strength
+from blackstart.model.outages import service_outages
+from blackstart.model.outages.memory_samples import MemoryImpact
+from blackstart.model.outages.service_outages import HostOutages, Measure
+from blackstart.model.results import host_comparison, monitor_results
+from blackstart.model.results.monitor_results import Alerting, MonitorResults
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, Score
 from blackstart.reports.drill.directory import Recorded, read_directory

@@ -20,16 +20,16 @@ from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drills.invariants.failover import NAME as FAILOVER
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.errors import BlackstartError
-from blackstart.model.fault_table import SHIPPED, kind_of
-from blackstart.model.fixes import (
+from blackstart.model.faults.table import SHIPPED, kind_of
+from blackstart.model.results.fixes import (
     labelled,
     split_fix,
 )
-from blackstart.model.host_comparison import COPY_OF
-from blackstart.model.quantities import format_duration
-from blackstart.model.site_kind import TWIN_LIMITS, SiteKind
-from blackstart.model.text import count
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.host_comparison import COPY_OF
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.drill.budget import applied_budget

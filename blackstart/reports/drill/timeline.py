@@ -15,8 +15,8 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import certain_downtime_periods, longest_silence_s
+from blackstart.model.outages.samples import certain_downtime_periods, longest_silence_s
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import TIMELINE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.service_times import TimedService, slowest_first

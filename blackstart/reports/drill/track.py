@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.samples import Series, certain_downtime_periods, longest_silence_s
-from blackstart.model.subjects import MAAS_API, Subject
+from blackstart.model.outages.samples import Series, certain_downtime_periods, longest_silence_s
+from blackstart.model.outages.subjects import MAAS_API, Subject
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
 from blackstart.reports.drill.service_times import TimedService, slowest_first

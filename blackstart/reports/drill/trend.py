@@ -5,8 +5,8 @@ from __future__ import annotations
 from statistics import median
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.history.record import FLOOR_S, LEAST, SHARE, Attempt, Line
 from blackstart.reports.history.table import slower_recoveries

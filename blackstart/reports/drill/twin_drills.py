@@ -8,7 +8,7 @@ from pathlib import Path
 
 from blackstart.drills.safety.journal import journals
 from blackstart.errors import JournalError
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.runtime.directories import TWIN_DRILLS
 

@@ -24,8 +24,8 @@ from pydantic import Field, TypeAdapter, ValidationError
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.chain import numbered_drills
 from blackstart.errors import JournalError, Unproven, UsageError
-from blackstart.model.observed import Record
-from blackstart.model.saved_text import decode
+from blackstart.model.values.encodings import decode
+from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY

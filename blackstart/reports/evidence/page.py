@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.drills.safety.afterwards import TOLD
-from blackstart.model.quantities import format_duration
-from blackstart.model.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
-from blackstart.model.site_kind import TWIN_LIMITS
+from blackstart.model.hypervisors.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
+from blackstart.model.site.site_kind import TWIN_LIMITS
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
 from blackstart.reports.drill import question_table, service_times, track
 from blackstart.reports.drill.directory import Recorded, service_logs

@@ -12,11 +12,11 @@ from allure_commons.model2 import Attachment, Label, Status, StatusDetails, Test
 from allure_commons.types import LabelType
 from allure_commons.utils import md5
 
-from blackstart.model.finding import Finding
-from blackstart.model.fixes import (
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.fixes import (
     labelled,
 )
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_results import STATUS
 
 

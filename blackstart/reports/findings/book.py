@@ -14,11 +14,11 @@ from pydantic import Field
 
 from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
-from blackstart.model.finding import CAME_BACK
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.races import SurvivedDelays
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.hosts.races import SurvivedDelays
+from blackstart.model.results.finding import CAME_BACK
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 from blackstart.reports.findings.declarations import has_lost_declaration
 from blackstart.reports.findings.deficiency import (

@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
-from blackstart.model.finding import SERVICE_ANSWERS
-from blackstart.model.inventory import Inventory, Service
+from blackstart.model.results.finding import SERVICE_ANSWERS
+from blackstart.model.site.inventory import Inventory, Service
 from blackstart.reports.findings.deficiency import Deficiency
 
 SECTIONS = {

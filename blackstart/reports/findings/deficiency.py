@@ -14,19 +14,19 @@ from enum import StrEnum
 
 from pydantic import Field
 
-from blackstart.model.ages import format_age
-from blackstart.model.applicability import not_applicable_reasons
-from blackstart.model.finding import LEFT_STOPPED, Breaks, Finding, Origin, Severity
-from blackstart.model.fixes import (
+from blackstart.model.faults.strength import Strength
+from blackstart.model.hosts.races import Race
+from blackstart.model.results.applicability import not_applicable_reasons
+from blackstart.model.results.finding import LEFT_STOPPED, Breaks, Finding, Origin, Severity
+from blackstart.model.results.fixes import (
     append_fix,
     split_fix,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.races import Race
-from blackstart.model.reasons import Reason
-from blackstart.model.strength import Strength
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ages import format_age
+from blackstart.model.values.observed import Record
 from blackstart.observe.suites.judge import NAME as SUITE
 
 VERIFY = "verify"

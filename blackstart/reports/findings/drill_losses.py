@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from blackstart.drills.invariants.came_back import NAME
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import services_of
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.compare import compare

@@ -16,17 +16,17 @@ from blackstart.drills.safety import journal
 from blackstart.drills.safety.guards.open_writes import COMBINED
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
-from blackstart.model import strength
-from blackstart.model.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.finding import path_in_evidence
-from blackstart.model.fixes import (
+from blackstart.model.faults import strength
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.results.finding import path_in_evidence
+from blackstart.model.results.fixes import (
     split_fix,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.questions import repeats_comparison
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.earlier import fault_took_effect
 from blackstart.reports.drill.summary import Summary, stored_summary

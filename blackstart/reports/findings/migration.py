@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import VERIFY, Deficiency, Details, Said
 from blackstart.reports.findings.drill_runs import details_of_drill, read_summary, run_of_drill

@@ -11,8 +11,8 @@ from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 
-from blackstart.model.fault_parameters import BY_NAME, Value, strongest
-from blackstart.model.strength import Strength
+from blackstart.model.faults.parameters import BY_NAME, Value, strongest
+from blackstart.model.faults.strength import Strength
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.deficiency import Deficiency, Run
 from blackstart.reports.findings.drill_losses import with_lost_services

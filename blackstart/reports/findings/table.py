@@ -10,8 +10,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import Deficiency, FindingState

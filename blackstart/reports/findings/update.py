@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import BlackstartError
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.deficiency import Run
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings

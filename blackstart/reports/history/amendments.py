@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import CAUSE_GONE, OWNER, UNDECLARED
 from blackstart.reports.history.record import RECENT, Attempt, History, Line, has_flaky_pass

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ClusterStatus
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ClusterStatus
 from blackstart.observe.clusters.rules import MemberLossOutcome, join_names
 
 _LABELS = {

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from blackstart.model.fault_table import kind_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.faults.table import kind_of
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.deficiency import ON_TWINS
 from blackstart.reports.history.record import History, open_failures
 from blackstart.reports.history.verifications import HostResult, Verifications

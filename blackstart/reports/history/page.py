@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     for_pasting,
     label_of,
 )
-from blackstart.model.quantities import format_duration
-from blackstart.model.site_kind import TWIN_LIMITS
-from blackstart.model.text import count
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.site_kind import TWIN_LIMITS
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import count
 from blackstart.predict.power import picture
 from blackstart.predict.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory

@@ -10,8 +10,8 @@ from matplotlib.dates import AutoDateLocator, ConciseDateFormatter, date2num
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.history.record import History, Line
 from blackstart.reports.titles import drill_title
 from blackstart.ui import style

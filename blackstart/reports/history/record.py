@@ -13,14 +13,14 @@ from pydantic import Field, ValidationError
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import DrillCache
-from blackstart.model.fault_table import kind_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.reasons import Reason
-from blackstart.model.service_outages import HostOutages, Measure
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.strength import Strength
-from blackstart.model.verdict import Verdict
+from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.service_outages import HostOutages, Measure
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import Calibration, Score
 from blackstart.predict.forecast.scoring import summarise_accuracy
 from blackstart.reports.drill.budget import applied_budget

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.history.hosts import WORST_FIRST, Method
 from blackstart.reports.history.status import Status
 

@@ -8,7 +8,7 @@ from datetime import date, datetime
 from functools import cached_property
 from pathlib import Path
 
-from blackstart.model.finding import (
+from blackstart.model.results.finding import (
     CAME_BACK,
     OPEN_FAULT,
     SERVICE_ANSWERS,
@@ -16,10 +16,10 @@ from blackstart.model.finding import (
     Finding,
     Origin,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.text import join_with_and
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import VerifyResult
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.text import join_with_and
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import ON_TWINS, Deficiency, FindingState
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings

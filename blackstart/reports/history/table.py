@@ -13,8 +13,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.model import COVERAGE, Calibration
 from blackstart.predict.forecast.report import measured_score
 from blackstart.reports.drill.terminal import COLOURS

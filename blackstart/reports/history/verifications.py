@@ -15,13 +15,13 @@ from pydantic import AwareDatetime, Field
 
 from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
-from blackstart.model.act import COLD_START, REBOOT, Act
-from blackstart.model.finding import Finding, Origin, decide
-from blackstart.model.impact import scope_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict, worst
-from blackstart.model.verify_result import VERDICTS, VerifyResult
+from blackstart.model.outages.impact import scope_of
+from blackstart.model.outages.operation import COLD_START, REBOOT, Act
+from blackstart.model.results.finding import Finding, Origin, decide
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.results.verify_result import VERDICTS, VerifyResult
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 
 FORMAT = 1
 MAX_RUNS = 30

@@ -12,12 +12,12 @@ from pathlib import Path
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS, DrillCache
 from blackstart.errors import JournalError
-from blackstart.model.fault_table import faults, kind_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.subjects import Subject, subjects_of
-from blackstart.model.verdict import Verdict
+from blackstart.model.faults.table import faults, kind_of
+from blackstart.model.outages.subjects import Subject, subjects_of
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.observed import Record
 from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.survival.changes import describe_change

@@ -6,8 +6,8 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from blackstart.model.observed import Record
-from blackstart.model.strength import Strength
+from blackstart.model.faults.strength import Strength
+from blackstart.model.values.observed import Record
 
 MEMORY, OOM_KILL = "memory", "oom-kill"
 """The two columns of the fault ``memory``: filling a host's memory, and killing one service."""

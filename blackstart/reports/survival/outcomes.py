@@ -9,9 +9,9 @@ from functools import cached_property
 from pathlib import Path
 
 from blackstart.drills.invariants import came_back
-from blackstart.model.reasons import Reason
-from blackstart.model.subjects import Subject
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import Subject
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.reports.drill.earlier import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.summary import Summary

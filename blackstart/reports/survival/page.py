@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from itertools import groupby
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.quantities import format_duration
-from blackstart.model.text import count
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import count
 from blackstart.reports.survival.model import NOT_TRIED, Outcome, Result, Row, Survival
 from blackstart.reports.titles import fault_title
 from blackstart.ui.web import paragraph

@@ -9,9 +9,9 @@ from functools import cached_property
 from typing import Any
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
-from blackstart.model.fault_parameters import PROTOCOLS, UNITS
-from blackstart.model.fault_table import kind_of
-from blackstart.model.strength import Strength
+from blackstart.model.faults.parameters import PROTOCOLS, UNITS
+from blackstart.model.faults.strength import Strength
+from blackstart.model.faults.table import kind_of
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.model import Mount

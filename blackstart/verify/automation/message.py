@@ -8,14 +8,14 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     labelled,
     split_fix,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.questions import repeats_comparison
-from blackstart.model.text import count, join_first
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.gist import MOST, explain_verdict
 from blackstart.reports.drill.summary import Summary, summary_of

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
 
-from blackstart.model.act import Act
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import Act
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.table import overdue_findings
 from blackstart.reports.history.record import History, Line

@@ -16,9 +16,9 @@ from blackstart.drills.safety.journal import journals
 from blackstart.drills.safety.place import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
-from blackstart.model.inventory import Inventory
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings

@@ -11,7 +11,7 @@ from pathlib import Path
 from blackstart.drills.safety.lease import is_drill_running
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.outlook import Obstacle, Outlook
+from blackstart.model.results.schedule_outlook import Obstacle, Outlook
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import mask

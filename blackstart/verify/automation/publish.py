@@ -11,10 +11,10 @@ import click
 
 from blackstart.errors import BlackstartError, UsageError, missing_dependency_error
 from blackstart.loader.site_directory import find_site_directories
-from blackstart.model.finding import Finding, decide
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict, worst
-from blackstart.model.verify_result import VERDICTS
+from blackstart.model.results.finding import Finding, decide
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.results.verify_result import VERDICTS
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import (
     Book,
     exclusive_lock,

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 from pydantic import AwareDatetime, ValidationError
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.schedule import Schedule
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from blackstart.model.act import COLD_START, REBOOT, Act
-from blackstart.model.ages import format_age
-from blackstart.model.fault_table import kind_of
-from blackstart.model.finding import OPEN_FAULT, SERVICE_ANSWERS, Finding
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.operation import COLD_START, REBOOT, Act
+from blackstart.model.results.finding import OPEN_FAULT, SERVICE_ANSWERS, Finding
+from blackstart.model.values.ages import format_age
 from blackstart.reports.findings.deficiency import VERIFY, Deficiency
 from blackstart.reports.history.verifications import describe_problem
 from blackstart.runtime.invocation import blackstart_command

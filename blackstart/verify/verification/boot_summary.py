@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from blackstart.model.ages import format_age
-from blackstart.model.fixes import (
+from blackstart.model.outages.service_outages import HostOutages
+from blackstart.model.results.fixes import (
     append_fix,
 )
-from blackstart.model.service_outages import HostOutages
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.values.ages import format_age
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import STOPPED, Problem, join_first_names

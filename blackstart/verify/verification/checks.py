@@ -11,17 +11,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.act import Act
-from blackstart.model.census import Census, with_census_additions
-from blackstart.model.cluster import CLUSTERS, Cluster
-from blackstart.model.finding import (
+from blackstart.model.outages.impact import scope_of
+from blackstart.model.outages.operation import Act
+from blackstart.model.outages.subjects import host_batch_count, hosts_with_login
+from blackstart.model.results.finding import (
     FINDINGS,
     Finding,
 )
-from blackstart.model.impact import scope_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import host_batch_count, hosts_with_login
-from blackstart.model.text import count, join_first
+from blackstart.model.site.census import Census, with_census_additions
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import CLUSTERS, Cluster
+from blackstart.model.values.text import count, join_first
 from blackstart.pace import paced
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.upgrades.rollback import READINGS, HostReading

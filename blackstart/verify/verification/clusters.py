@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-from blackstart.model.act import REBOOT, Act
-from blackstart.model.cluster import Cluster
-from blackstart.model.finding import CAME_BACK, Decision, Finding
-from blackstart.model.impact import impact
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ClusterStatus, HostLoss
+from blackstart.model.outages.impact import impact
+from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.results.finding import CAME_BACK, Decision, Finding
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ClusterStatus, HostLoss
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.clusters.rules import (
     MemberLossOutcome,
     find_cluster_problems,

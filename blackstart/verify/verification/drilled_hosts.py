@@ -9,10 +9,10 @@ from functools import cached_property
 from pathlib import Path
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login
-from blackstart.model.verdict import Verdict, worst
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.assessment import Assessment, assess_in_place
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.summary import Summary

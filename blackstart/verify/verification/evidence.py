@@ -10,10 +10,11 @@ from pathlib import Path
 
 from blackstart.checking.fixes import join_fixes, with_shell_comment
 from blackstart.linux.systemd import quote_units
-from blackstart.model import monitor_results
-from blackstart.model.applicability import DUE_CHECKS
-from blackstart.model.fault_table import kind_of
-from blackstart.model.finding import (
+from blackstart.model.faults.table import kind_of
+from blackstart.model.hosts.races import RACES, RaceTest, SurvivedDelays
+from blackstart.model.results import monitor_results
+from blackstart.model.results.applicability import DUE_CHECKS
+from blackstart.model.results.finding import (
     CAME_BACK,
     SERVICE_ANSWERS,
     Breaks,
@@ -21,12 +22,11 @@ from blackstart.model.finding import (
     Severity,
     valid_acceptances,
 )
-from blackstart.model.fixes import until_next_boot
-from blackstart.model.inventory import Inventory
-from blackstart.model.measurements import mask_measurements
-from blackstart.model.races import RACES, RaceTest, SurvivedDelays
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.fixes import until_next_boot
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.measurements import mask_measurements
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.declarations import declaring_section

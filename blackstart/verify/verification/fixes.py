@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from collections.abc import Collection
 
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.sudo import with_sudo
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.sudo import with_sudo
+from blackstart.model.site.inventory import Inventory
 
 
 def for_login(finding: Finding, inventory: Inventory, here: Collection[str] = ()) -> Finding:

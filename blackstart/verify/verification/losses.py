@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from blackstart.model.finding import CAME_BACK, Decision, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import CAME_BACK, Decision, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import Assessment, Loss
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.tolerances import path_of

@@ -9,11 +9,11 @@ from datetime import UTC, datetime, timedelta
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, UsageError
-from blackstart.model.act import COLD_START, Act
-from blackstart.model.finding import CAME_BACK, Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.quantities import format_duration
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import COLD_START, Act
+from blackstart.model.results.finding import CAME_BACK, Finding
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.memory import HostMemory, PlannedReboot

@@ -12,11 +12,11 @@ from pydantic import AwareDatetime, Field
 
 from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Record
-from blackstart.model.subjects import hosts_with_login
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.monitors.baseline import Baseline
 from blackstart.reports.findings.book import exclusive_lock

@@ -9,9 +9,9 @@ from datetime import timedelta
 from typing import Any
 
 from blackstart.drivers.base import Site
-from blackstart.model.act import UPGRADE
-from blackstart.model.differences import tolerates
-from blackstart.model.finding import (
+from blackstart.model.outages.impact import Disruption, impact
+from blackstart.model.outages.operation import UPGRADE
+from blackstart.model.results.finding import (
     CAME_BACK,
     Breaks,
     Finding,
@@ -19,17 +19,17 @@ from blackstart.model.finding import (
     Severity,
     is_critical_failure,
 )
-from blackstart.model.impact import Disruption, impact
-from blackstart.model.monitor_results import (
+from blackstart.model.results.monitor_results import (
     CHECK,
     NO_CRITICAL_ALERT,
     READABLE,
     STAYS_UP,
     MonitorResults,
 )
-from blackstart.model.text import join_with_and
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.snapshots.differences import tolerates
+from blackstart.model.values.text import join_with_and
 from blackstart.observe.hoststate.waiting import boot_budget_s
 from blackstart.observe.monitors.baseline import Baseline, critical_alerts, take_baseline
 from blackstart.observe.monitors.compare import ATTRIBUTABLE_S, HostLoss, Outage, compare, works_now

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from blackstart.model.guest_ids import find_declared_guest
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.placement import declared_node, with_placement
+from blackstart.model.hypervisors.guest_ids import find_declared_guest
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.placement import declared_node, with_placement
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import Hypervisor
 from blackstart.observe.hoststate.model import HostState

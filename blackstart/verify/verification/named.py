@@ -8,11 +8,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from blackstart.model.act import REBOOT
-from blackstart.model.cause import Cause, needs_root_cause
-from blackstart.model.closed import WITHOUT_SSH, ssh_none_cause
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory
+from blackstart.model.outages.operation import REBOOT
+from blackstart.model.results.cause import Cause, needs_root_cause
+from blackstart.model.results.finding import Finding
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.without_ssh import WITHOUT_SSH, ssh_none_cause
 from blackstart.runtime.directories import VERIFIED
 from blackstart.runtime.invocation import program_command
 

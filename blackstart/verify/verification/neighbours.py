@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from blackstart.model.coverage import Coverage
-from blackstart.model.finding import Finding, is_critical_failure
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.finding import Finding, is_critical_failure
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.dns_losses import describe_symptoms, group_symptoms
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
 from blackstart.verify.verification.memory import (

@@ -8,12 +8,12 @@ from typing import Any
 
 from pydantic import AwareDatetime, Field
 
-from blackstart.model.act import Act
-from blackstart.model.cluster import Cluster, View
-from blackstart.model.coverage import Coverage
-from blackstart.model.finding import CAME_BACK, Breaks, Finding, Severity
-from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import Act
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.finding import CAME_BACK, Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.dns_losses import DnsLoss
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.monitors.baseline import Baseline

@@ -10,10 +10,10 @@ from math import inf
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, UsageError
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_login
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState

@@ -10,12 +10,12 @@ from functools import partial
 
 from blackstart.drivers.bounded import in_background
 from blackstart.drivers.known_addresses import look_up
-from blackstart.model.address_map import Role
-from blackstart.model.cause import NO_QUORUM, Cause
-from blackstart.model.cluster import Cluster
-from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Breaks, Finding, Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.network.address_map import Role
+from blackstart.model.results.cause import NO_QUORUM, Cause
+from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.clusters.quorum import QuorumWait, find_quorum_wait
 from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.machines import site_map

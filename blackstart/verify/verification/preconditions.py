@@ -21,18 +21,18 @@ from blackstart.drills.preconditions.power import (
 from blackstart.drills.preconditions.problem import Effect, Problem
 from blackstart.drills.preconditions.reach import find_reach
 from blackstart.drills.preconditions.work import work_problems
-from blackstart.model.act import COLD_START, REBOOT, Act
-from blackstart.model.circumstances import Activity
-from blackstart.model.facts import SiteFacts
-from blackstart.model.finding import SERVICE_ANSWERS, Breaks, Finding, Origin, Severity
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.impact import impact
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import propagate_unknown
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.redundancy import GROUP, NEVER_DOWN
-from blackstart.model.subjects import hosts_with_login, subject
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.outages.impact import impact
+from blackstart.model.outages.operation import COLD_START, REBOOT, Act
+from blackstart.model.outages.subjects import hosts_with_login, subject
+from blackstart.model.results.finding import SERVICE_ANSWERS, Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.redundancy import GROUP, NEVER_DOWN
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.precondition_facts import Activity
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.values.observed import propagate_unknown
 from blackstart.runtime.redaction import mask
 
 WORK, LOCKS = "no_work_is_interrupted", "no_guest_in_use_is_locked"

@@ -7,10 +7,10 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
-from blackstart.model.act import COLD_START
-from blackstart.model.finding import Breaks, Finding, Origin, Severity
-from blackstart.model.races import CHANGE_RACES, RACES, RaceTest
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.races import CHANGE_RACES, RACES, RaceTest
+from blackstart.model.outages.operation import COLD_START
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.findings.deficiency import Deficiency, Said, run_of_verify
 

@@ -9,13 +9,13 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from math import inf
 
-from blackstart.model.coverage import Coverage
-from blackstart.model.finding import CAME_BACK, Finding
-from blackstart.model.fixes import labelled
-from blackstart.model.inventory import Inventory
-from blackstart.model.sudo import for_login_of
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.finding import CAME_BACK, Finding
+from blackstart.model.results.fixes import labelled
+from blackstart.model.results.sudo import for_login_of
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.assessment import Assessment, assess
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.compare import without_variation

@@ -16,12 +16,12 @@ from blackstart.drills.safety.open_faults import (
 from blackstart.drills.safety.place import machine_directory
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.ages import format_age
-from blackstart.model.applicability import apply_not_applicable
-from blackstart.model.finding import CAME_BACK, OPEN_FAULT, Breaks, Finding, Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.races import RACES
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.races import RACES
+from blackstart.model.results.applicability import apply_not_applicable
+from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ages import format_age
 from blackstart.reports.findings.deficiency import (
     NEWLY_HIDDEN,
     ON_TWINS,

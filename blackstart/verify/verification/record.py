@@ -17,10 +17,10 @@ from pathlib import Path
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.stored import UnusableFile
-from blackstart.model.finding import CAME_BACK, Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.monitor_results import CHECK as MONITORS_AGREE
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.finding import CAME_BACK, Finding
+from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
 from blackstart.reports.findings.book import (
     Book,

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.model.act import Act
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Inventory
-from blackstart.model.races import RaceTest
+from blackstart.model.hosts.races import RaceTest
+from blackstart.model.outages.operation import Act
+from blackstart.model.results.finding import Finding
+from blackstart.model.site.inventory import Inventory
 from blackstart.verify.verification.checks import Target
 from blackstart.verify.verification.maintenance import nodes_that_boot
 

@@ -10,10 +10,10 @@ from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import UsageError
-from blackstart.model.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.observed import Observed
-from blackstart.model.reasons import Reason
-from blackstart.model.subjects import AT_ONCE, subjects_of
+from blackstart.model.outages.subjects import AT_ONCE, subjects_of
+from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
+from blackstart.model.results.reasons import Reason
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import Comparison, Rules, rules_for
 from blackstart.observe.hoststate.model import HostState

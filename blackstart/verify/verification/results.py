@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.errors import UsageError
-from blackstart.model.finding import (
+from blackstart.model.results.finding import (
     Finding,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import VerifyResult
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import exclusive_lock
 from blackstart.reports.history.verifications import log_file, read_log, read_result, with_run
 from blackstart.runtime.directories import VERIFIED, site_path

@@ -10,12 +10,12 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-from blackstart.model.act import CHANGE, COLD_START, REBOOT, UPGRADE, Act, parse_act
-from blackstart.model.applicability import apply_not_applicable
-from blackstart.model.census import with_census_additions
-from blackstart.model.cluster import Cluster
-from blackstart.model.coverage import Coverage
-from blackstart.model.finding import (
+from blackstart.model.hosts.races import RaceTest
+from blackstart.model.outages.impact import impact
+from blackstart.model.outages.operation import CHANGE, COLD_START, REBOOT, UPGRADE, Act, parse_act
+from blackstart.model.results.applicability import apply_not_applicable
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.finding import (
     CAME_BACK,
     Decision,
     Finding,
@@ -25,13 +25,13 @@ from blackstart.model.finding import (
     downgrade_partial_decision,
     expired_acceptance_findings,
 )
-from blackstart.model.guest_findings import reconcile_guest_findings
-from blackstart.model.impact import impact
-from blackstart.model.inventory import Inventory
-from blackstart.model.monitor_results import CHECK as MONITORS_AGREE
-from blackstart.model.races import RaceTest
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot, VerifyResult
+from blackstart.model.results.guest_findings import reconcile_guest_findings
+from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot, VerifyResult
+from blackstart.model.site.census import with_census_additions
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import clients_of

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from blackstart.model.finding import SERVICE_ANSWERS, Breaks, Finding, Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import subject
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.subjects import subject
+from blackstart.model.results.finding import SERVICE_ANSWERS, Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 from blackstart.observe.probes.base import ProbeResult

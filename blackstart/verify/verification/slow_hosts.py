@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Finding
-from blackstart.model.text import join_first
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.text import join_first
 from blackstart.pace import MOST, SLOWNESS, VARIABLE
 
 _NO_ANSWER = re.compile(r"no answer within \d+ s")

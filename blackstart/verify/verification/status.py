@@ -7,11 +7,11 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.errors import BlackstartError
-from blackstart.model.act import Act
-from blackstart.model.finding import OPEN_FAULT, Decision, Finding, Origin, decide
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.outages.operation import Act
+from blackstart.model.results.finding import OPEN_FAULT, Decision, Finding, Origin, decide
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import VerifyResult
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.verifications import read_result
 from blackstart.runtime.directories import VERIFIED, site_path

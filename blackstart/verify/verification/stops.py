@@ -10,9 +10,9 @@ from datetime import date
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
-from blackstart.model.finding import LEFT_STOPPED, Breaks, Finding, Severity
-from blackstart.model.inventory import Tolerance
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import LEFT_STOPPED, Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.changes import STOPPED, Problem, join_first_names
 from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside

@@ -15,7 +15,7 @@ import pytest
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found, Unproven
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host import boot
 from blackstart.predict.upgrades import collect as due
 from tests.support.checks.check_runner import call

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
-from blackstart.model.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
+from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.practice.rack.seed.files import TREES
 from blackstart.practice.rack.standins.maas import omapi, units
 from blackstart.practice.rack.standins.maas.client import Refusal

@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.loader.inventory import load
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.practice.rack import cli, host
 from blackstart.practice.rack.demo.drills import DEFECTS, DRILLS, INVENTORY
 from blackstart.practice.rack.seed import corosync, dns

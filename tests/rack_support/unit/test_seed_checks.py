@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_boot import EmergencyShell, HostBootFacts
-from blackstart.model.host_network import Nic, OwnName
+from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts
+from blackstart.model.hosts.network import Nic, OwnName
 from blackstart.practice.rack import seed
 from blackstart.practice.rack.seed.base import NIC
 from blackstart.practice.rack.topology import PVE, Machine

@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
-from blackstart.model.drift_mark import MARK
+from blackstart.model.faults.drift_mark import MARK
 from blackstart.practice.rack import client, host, ssh, status
 from blackstart.practice.rack.cli import rack
 from blackstart.practice.rack.doors import readiness_ports

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.inventory import Attestation, Inventory
-from blackstart.model.proxmox_facts import Volume
+from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.site.inventory import Attestation, Inventory
 from tests.support.checks.proxmox_cases import Given, controller, copied, saved, site, stores
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.proxmox_site import (

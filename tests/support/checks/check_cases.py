@@ -15,12 +15,12 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.cluster import Health, View
-from blackstart.model.dhcp_facts import AddressRange
-from blackstart.model.facts import SiteFacts
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.maas_facts import DnsRecord, MaasFacts
-from blackstart.model.proxmox_facts import StorageDefinition
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.network.dhcp_facts import AddressRange
+from blackstart.model.network.maas_facts import DnsRecord, MaasFacts
+from blackstart.model.snapshots.cluster import Health, View
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin import looking as pytest_facts
 from blackstart.predict.graph.builder import BootInputs
 from tests.support.checks import backup_cases as backups

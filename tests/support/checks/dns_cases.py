@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from tests.support.invariants.drill_evidence import facts, seen, site
 
 WEB, ADS = "web.lab.test", "ads.example.net"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import GuestPlan, Mapping, PendingChange
-from blackstart.model.readiness import HostFiles
+from blackstart.model.hypervisors.proxmox_facts import GuestPlan, Mapping, PendingChange
+from blackstart.model.snapshots.readiness import HostFiles
+from blackstart.model.values.observed import Observed
 from tests.support.checks.proxmox_cases import (
     Given,
     config,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from tests.support.checks.host_boots import rewritten, well
 from tests.support.checks.proxmox_cases import config, site
 

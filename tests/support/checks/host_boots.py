@@ -12,8 +12,8 @@ import pytest
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found, Unproven
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.checks.check_runner import CHECKS, checks_in
 from tests.support.invariants.drill_evidence import site

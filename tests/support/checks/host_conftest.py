@@ -4,9 +4,9 @@ from __future__ import annotations
 
 CONFTEST = """
 import pytest
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.drivers.reachability import Reachability
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 
 class Site:
     state_readers = None

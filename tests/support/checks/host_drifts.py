@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from tests.support.checks.host_boots import answers, but, fstab, rewritten, saying
 
 Drift = Callable[[], HostBootFacts]

@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from blackstart.model.facts import Observed
-from blackstart.model.inventory import Inventory
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from tests.support.drills.plugin_runner import inventory_text
 
 CONFTEST = """
 import pytest
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 
 @pytest.fixture(scope="session")
 def facts():

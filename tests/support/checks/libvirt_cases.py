@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.domain_needs import DomainRequirement
-from blackstart.model.facts import Mount
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_network import BridgePortVlans, Nic
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_record
-from blackstart.model.readiness import (
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.network import BridgePortVlans, Nic
+from blackstart.model.hypervisors.domain_needs import DomainRequirement
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Mount
+from blackstart.model.snapshots.readiness import (
     Disk,
     DomainLogEvent,
     DomainLogEvents,
@@ -20,6 +19,7 @@ from blackstart.model.readiness import (
     LibvirtFacts,
     LibvirtResource,
 )
+from blackstart.model.values.observed import unknown_record
 from tests.support.checks.host_boots import well as well_host
 from tests.support.checks.proxmox_cases import Given, mount, mounted, site
 from tests.support.invariants.drill_evidence import MACS, seen

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.model.dhcp_facts import DhcpFacts
+from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.observe.collect.dhcp_servers import collect_dhcp_servers
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites import guest_addresses

@@ -51,8 +51,8 @@ from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.proxmox.answers import parse_storage_definition
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import Found, Malformed, Unproven
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.readiness import BmcFacts, HostFiles, HypervisorAndBmcFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.snapshots.readiness import BmcFacts, HostFiles, HypervisorAndBmcFacts
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from blackstart.observe.collect.host.capture import WHOLE
 from blackstart.observe.collect.host.subject import HIDDEN_FILE

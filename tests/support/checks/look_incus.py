@@ -12,9 +12,9 @@ from typing import Any
 
 from blackstart.drivers.incus.host import parse_facts
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import unknown_proxmox_facts
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.hypervisors.proxmox_facts import unknown_proxmox_facts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.host.capture import WHOLE
 
 HEALTHY = {

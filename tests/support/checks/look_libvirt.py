@@ -12,11 +12,11 @@ from typing import Any
 
 from blackstart.drivers.libvirt.domains import parse_domain_facts
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.facts import SiteFacts
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.libvirt_guests import LXC, QEMU
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hypervisors.libvirt_guests import LXC, QEMU
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.host.capture import WHOLE
 from tests.support.checks.proxmox_cases import mount, mounted
 from tests.support.vendors.fake_virsh import INFO, UUID

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from blackstart.model.host_units import UNIT_FILES
+from blackstart.model.hosts.units import UNIT_FILES
 
 ACTIVE = {"dead": "inactive", "failed": "failed"}
 

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.sections import SectionOutput, run
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_docker import DockerContainer, DockerFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.docker import DockerContainer, DockerFacts
 from blackstart.observe.collect.host.capture import WHOLE
 from blackstart.predict.upgrades.collect import SECTIONS, parse_pending_upgrade
 from tests.support.hosts.local_runner import LocalRunner, tool

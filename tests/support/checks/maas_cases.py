@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.maas_facts import RackService
+from blackstart.model.network.maas_facts import RackService
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.maas_site import WELL
 

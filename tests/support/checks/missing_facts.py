@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
-from blackstart.model.observed import Observed, Record
+from blackstart.model.values.observed import Observed, Record
 
 WHY = "no answer within 5 s"
 

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.circumstances import Managed
-from blackstart.model.facts import GuestFacts, HostFacts, Mount, SiteFacts, unknown_record
-from blackstart.model.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
-from blackstart.model.readiness import BmcFacts, HypervisorAndBmcFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, unknown_proxmox_facts
+from blackstart.model.snapshots.facts import GuestFacts, HostFacts, Mount, SiteFacts, unknown_record
+from blackstart.model.snapshots.precondition_facts import Managed
+from blackstart.model.snapshots.readiness import BmcFacts, HypervisorAndBmcFacts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.proxmox_site import (

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.host_boot import CrypttabLine, HostBootFacts
+from blackstart.model.hosts.boot import CrypttabLine, HostBootFacts
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from tests.support.checks.host_boots import answers, but, rewritten, saying
 

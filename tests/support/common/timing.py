@@ -7,7 +7,7 @@ import selectors
 import time
 from collections.abc import Callable, Sequence
 
-from blackstart.model.samples import Series
+from blackstart.model.outages.samples import Series
 from blackstart.observe.probes.base import Probe
 from blackstart.observe.probes.runner import ProbeRunner
 

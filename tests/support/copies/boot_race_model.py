@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 from blackstart.copies.twin.races.model import Failure, Kind, Observation, Provider, Topology
 from blackstart.copies.twin.races.search import Search
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 
 DNS, VPN, DISK = "unbound.service", "wg-quick@wg0.service", "mnt-data.mount"
 REDIS, POSTGRES, APP = "redis.service", "postgres.service", "app.service"

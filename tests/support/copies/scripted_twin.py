@@ -12,7 +12,7 @@ from blackstart.copies.twin.findings import findings
 from blackstart.copies.twin.resources import Resources
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.connection import SshTarget
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.read import StateReader
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import site

@@ -2,9 +2,9 @@
 
 from datetime import date
 
-from blackstart.model.act import parse_act
-from blackstart.model.finding import decide
-from blackstart.model.inventory import Inventory
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import decide
+from blackstart.model.site.inventory import Inventory
 from tests.support.copies.twin_states import SITE
 
 

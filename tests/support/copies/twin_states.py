@@ -1,8 +1,8 @@
 """States of a small server, and of twins that differ from it."""
 
 from blackstart.copies.twin.comparison import Baseline
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.model import (
     HostState,
     Interface,

@@ -23,7 +23,7 @@ from blackstart.copies.rehearsal.report import Outcome, upgrade_outcomes
 from blackstart.drills.engine import DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.time import wait_for
-from blackstart.model.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadMan
 from blackstart.observe.hoststate.model import HostState
 from blackstart.practice.simulation.world import World
 from blackstart.predict.upgrades.jobs import SHELL

@@ -20,11 +20,11 @@ from blackstart._compat.table import FIXTURES
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.facts import SiteFacts
-from blackstart.model.finding import Breaks, Severity
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import Record
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.finding import Breaks, Severity
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.values.observed import Record
 from blackstart.plugin import scenarios, targets
 from tests.support.docs.public_api import HELPERS, exported_names
 from tests.support.paths import ROOT

@@ -10,7 +10,7 @@ import click
 from blackstart.cli.main import blackstart
 from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.schema import json_schema
-from blackstart.model.quantities import PATTERN
+from blackstart.model.values.durations import PATTERN
 from blackstart.practice.simulation.failure_modes import Lies
 
 HEAD = """\

@@ -50,12 +50,12 @@ from blackstart.drills.invariants import (
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drivers.base import Site
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.power_history import (
+from blackstart.model.outages.power_history import (
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
+from blackstart.model.site.inventory import Inventory
 from tests.support.paths import ROOT
 
 CASES = ROOT / "tests/cases"

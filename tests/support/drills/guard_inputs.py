@@ -14,10 +14,10 @@ from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import CommandResult, Site
-from blackstart.model.circumstances import HighAvailability, Managed
-from blackstart.model.drift_mark import MARK
-from blackstart.model.facts import Observed
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.drift_mark import MARK
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
 from blackstart.practice.simulation.drivers import SimulatedCluster, SimulatedRunner
 from blackstart.practice.simulation.snapshot import SimulatedCircumstances, observed
 from blackstart.practice.simulation.world import Lies, World

@@ -16,7 +16,7 @@ from blackstart.drills.safety.journal import Reading, read
 from blackstart.drills.safety.open_faults import OpenFault, open_faults
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.model.fault_table import kind_of
+from blackstart.model.faults.table import kind_of
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.earlier import past_drills
 from tests.support.drills.fault_families import promises

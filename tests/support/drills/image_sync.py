@@ -9,9 +9,9 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.image_sync import MIB, sync_maas_images
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.model.circumstances import Vitals
-from blackstart.model.deadman import DeadMan
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.precondition_facts import Vitals
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.memory_output import kernel
 from tests.support.hosts.scripted_runner import Rule, Scripted

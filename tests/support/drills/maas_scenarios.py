@@ -8,7 +8,7 @@ from functools import cache
 
 from blackstart.drills.engine import Drill
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT

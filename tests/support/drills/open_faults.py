@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from blackstart.drills.faults.base import PLAN
 from blackstart.drills.safety.journal import Journal
-from blackstart.model.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadMan
 from tests.support.drills.fault_families import fault_of
 from tests.support.drills.harness import Harness
 

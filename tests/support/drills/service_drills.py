@@ -7,7 +7,7 @@ from dataclasses import replace
 from blackstart import default_invariants
 from blackstart.drills.faults.base import PLAN, adapt_to_target
 from blackstart.loader.inventory import load
-from blackstart.model.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadMan
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open

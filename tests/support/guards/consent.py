@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from tests.support.sites.inventories import small_site
 
 

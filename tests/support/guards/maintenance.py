@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.circumstances import RunningTask
+from blackstart.model.snapshots.precondition_facts import RunningTask
 
 
 def task(kind: str, subject: str = "101") -> RunningTask:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
-from blackstart.model.circumstances import Here, LocalMount, Route
+from blackstart.model.snapshots.precondition_facts import Here, LocalMount, Route
 from blackstart.practice.simulation.snapshot import observed
 
 LAN = IPv4Network("10.0.0.0/24")

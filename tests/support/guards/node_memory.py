@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.circumstances import Capacity, Memory
+from blackstart.model.snapshots.precondition_facts import Capacity, Memory
 from blackstart.practice.simulation.snapshot import GIB
 
 

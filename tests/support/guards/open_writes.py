@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drills.safety.guard import Request
-from blackstart.model.facts import Observed
-from blackstart.model.open_writes import HostWrites, OpenFile, ShareMount
-from blackstart.model.strength import KEY, Strength
+from blackstart.model.faults.strength import KEY, Strength
+from blackstart.model.hosts.open_writes import HostWrites, OpenFile, ShareMount
+from blackstart.model.snapshots.facts import Observed
 from tests.support.drills.guard_inputs import at, planned, request_for, under
 from tests.support.sites.inventories import small_site
 

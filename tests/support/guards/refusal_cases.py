@@ -15,8 +15,8 @@ from blackstart.drills.safety.guard import Request
 from blackstart.drills.safety.journal import Journal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.circumstances import NewestFile, StorageHealth
-from blackstart.model.cluster import Cluster, Health, View
+from blackstart.model.snapshots.cluster import Cluster, Health, View
+from blackstart.model.snapshots.precondition_facts import NewestFile, StorageHealth
 from blackstart.observe.monitors.model import Alert, Server, Snapshot
 from blackstart.practice.simulation.drivers import SimulatedDeadMen, SimulatedPower
 from blackstart.practice.simulation.snapshot import DAY_S, observed

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.drivers.sections import SectionOutput, run
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.hosts.local_runner import LocalRunner
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.world import World
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.predict.forecast.read_boots import past_boots

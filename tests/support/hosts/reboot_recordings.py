@@ -7,7 +7,7 @@ import lzma
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.model import HostState

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.boot_schedule import BootPrediction
-from blackstart.model.samples import Series
+from blackstart.model.outages.boot_schedule import BootPrediction
+from blackstart.model.outages.samples import Series
 from blackstart.predict.graph.outlook import predict_cold_start
 from tests.support.invariants.drill_evidence import BEGAN, good, series
 from tests.support.sites import graph_sites

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.facts import Container
+from blackstart.model.snapshots.facts import Container
 from tests.support.invariants.drill_evidence import WEB, good, lost, put, seen
 
 CONTAINERS, SENTINEL = "compose.shop.containers", "compose.shop.sentinel_sha256"

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.facts import Observed
-from blackstart.model.samples import Series
+from blackstart.model.outages.samples import Series
+from blackstart.model.snapshots.facts import Observed
 from tests.support.invariants.drill_evidence import good, seen, series, site
 
 SERVER = {"address": "192.0.2.61", "interface": "eno1", "guest": "box", "budget": "60s"}

@@ -7,7 +7,9 @@ from functools import cache
 from typing import Any, Literal
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.facts import (
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import (
     CertificateFacts,
     ComposeFacts,
     Container,
@@ -18,8 +20,6 @@ from blackstart.model.facts import (
     ProxmoxClusterFacts,
     SiteFacts,
 )
-from blackstart.model.inventory import Inventory
-from blackstart.model.samples import Sample, Series
 
 BEGAN, ENDED, HOLD, PERIOD = 100.0, 200.0, 10.0, 1.0
 MACS = {"box": "bc:24:11:00:00:01", "far": "bc:24:11:00:00:02", "lab": "bc:24:11:00:00:03"}

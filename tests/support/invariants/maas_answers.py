@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from blackstart.model.maas_facts import MaasFacts
-from blackstart.model.observed import unknown_record
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.values.observed import unknown_record
 from tests.support.invariants import reservations_kept as reserved
 from tests.support.invariants.drill_evidence import BEGAN, good, seen, series, site
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.never_down import never_all_down
-from blackstart.model.samples import Series
-from blackstart.model.verdict import Judgement
+from blackstart.model.outages.samples import Series
+from blackstart.model.results.verdict import Judgement
 from tests.support.invariants.drill_evidence import good, site
 
 MEMBERS = ("guest/box", "guest/far")

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from tests.support.invariants.drill_evidence import good, seen, site
 
 INVENTORY = site(k3s={"servers": ["box", "far"], "token": "env:T", "ca": "file:/etc/ca.pem"})

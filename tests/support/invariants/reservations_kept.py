@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
-from blackstart.model.observed import unknown_record
+from blackstart.model.network.dhcp_facts import DhcpFacts, HostEntry
+from blackstart.model.values.observed import unknown_record
 from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, seen, site
 
 MAAS = {"url": "https://192.0.2.12/MAAS", "key": "env:KEY", "host": "a2"}

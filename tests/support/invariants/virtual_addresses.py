@@ -7,7 +7,7 @@ from typing import Any
 
 from blackstart.drills.invariants import virtual_addresses_held
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, put, seen, site
 
 FAIL, PASS, UNPROVEN = Verdict.FAIL, Verdict.PASS, Verdict.UNPROVEN

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.incus_guests import INCUS_CLI
+from blackstart.model.hypervisors.incus_guests import INCUS_CLI
 from tests import programs
 from tests.support.machines.machine import START, Machine, require
 

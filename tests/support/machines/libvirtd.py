@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.model.libvirt_guests import QEMU
+from blackstart.model.hypervisors.libvirt_guests import QEMU
 from tests.support.machines.machine import Machine, machine
 
 DAEMON, EMULATOR = "/usr/sbin/libvirtd", "/usr/bin/qemu-system-x86_64"

@@ -16,9 +16,9 @@ from blackstart.copies.rehearsal.model import Copy, Point, RestoreBatch
 from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
-from blackstart.model.deadman import DeadMan
-from blackstart.model.facts import ComposeFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import ComposeFacts
 from blackstart.pace import paced
 from blackstart.practice.simulation.world import World
 from tests.support.copies.archives import archived_guest

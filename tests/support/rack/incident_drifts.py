@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.practice.replay.known import Known
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.model import Drift

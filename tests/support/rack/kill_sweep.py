@@ -21,8 +21,8 @@ from blackstart.drills.faults.reboot import LOOK
 from blackstart.drills.safety.journal import journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.undo import Redeploy, StartGuest, StartUnit
+from blackstart.model.faults.undo import Redeploy, StartGuest, StartUnit
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack import record
 from blackstart.practice.replay.records import digest
 from tests.support.paths import ROOT

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.model.facts import Observed, Record
+from blackstart.model.snapshots.facts import Observed, Record
 
 
 def unknown(path: str, record: Record) -> Iterator[str]:

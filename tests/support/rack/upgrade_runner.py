@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.replay.bench import inventory_with_changes
 from tests.rack.repository import Deb, Repository, serving
 from tests.support.paths import ROOT

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.practice_ups import Order, Traits
+from blackstart.model.faults.practice_ups import Order, Traits
 
 
 def order(history, restore_after_s=3600, quiet_s=60, bound_s=3600, **traits):

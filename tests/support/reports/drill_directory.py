@@ -13,13 +13,13 @@ from typing import Any
 
 from blackstart.drills.faults.base import Reversibility
 from blackstart.drills.safety.journal import Journal
-from blackstart.model import strength
-from blackstart.model.differences import Difference
-from blackstart.model.samples import Sample, Series
-from blackstart.model.service_outages import STEP, HostOutages, ServiceOutage
-from blackstart.model.strength import Strength
-from blackstart.model.subjects import Subject, subject
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.faults import strength
+from blackstart.model.faults.strength import Strength
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.service_outages import STEP, HostOutages, ServiceOutage
+from blackstart.model.outages.subjects import Subject, subject
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.snapshots.differences import Difference
 
 BEGAN = 5000.0
 WALL = 1_767_225_600.0  # 2026-01-01 00:00:00 UTC

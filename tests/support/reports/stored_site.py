@@ -13,11 +13,13 @@ from typing import Any
 from blackstart.drills.invariants.came_back import HostRecord, judge_host
 from blackstart.drills.safety.journal import Journal
 from blackstart.loader.inventory import parse
-from blackstart.model import host_comparison, service_outages, strength
-from blackstart.model.service_outages import HostOutages, ServiceOutage
-from blackstart.model.strength import Strength
-from blackstart.model.subjects import subjects_of
-from blackstart.model.verdict import Judgement, worst
+from blackstart.model.faults import strength
+from blackstart.model.faults.strength import Strength
+from blackstart.model.outages import service_outages
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results import host_comparison
+from blackstart.model.results.verdict import Judgement, worst
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.summary import write_summary
 from tests.support.reports.drill_directory import WALL, ScriptedClock

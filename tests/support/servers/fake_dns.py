@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.facts import Observed
+from blackstart.model.snapshots.facts import Observed
 
 
 class Clock:

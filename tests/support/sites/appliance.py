@@ -1,8 +1,8 @@
 """A site whose resolver is an undeclared virtual machine without an agent."""
 
-from blackstart.model.census import Census, FoundGuest, HostCensus, with_census_additions
-from blackstart.model.inventory import Inventory
-from blackstart.model.site_network import GuestNics
+from blackstart.model.network.site_network import GuestNics
+from blackstart.model.site.census import Census, FoundGuest, HostCensus, with_census_additions
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.neighbours import parse_host_network
 
 ADDRESS, MAC = "192.0.2.53", "bc:24:11:00:00:53"

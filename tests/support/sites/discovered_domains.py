@@ -7,8 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.host_survey import Domains
-from blackstart.model.inventory import SshAccess
+from blackstart.model.hosts.survey import Domains
+from blackstart.model.site.inventory import SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.document import render_hosts_inventory
 from blackstart.observe.discover.hosts import HostFound, Hosts

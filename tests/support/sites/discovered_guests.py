@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.facts import GuestFacts, Observed, unknown_record
-from blackstart.model.survey import GuestSeen
+from blackstart.model.hypervisors.proxmox_survey import GuestSeen
+from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
 
 MAC, SECOND = "bc:24:11:00:00:01", "bc:24:11:00:00:02"
 CARD = {"net0": f"virtio={MAC.upper()},bridge=vmbr0"}

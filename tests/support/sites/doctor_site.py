@@ -7,9 +7,9 @@ from typing import Any
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.reach import Reach
+from blackstart.model.results.reachability import Reach
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 from blackstart.observe.doctor.contacts import Contacts
 
 MAC = {"vmid": 101, "kind": "qemu", "node": "pve1", "mac": "bc:24:11:00:00:01"}

@@ -18,10 +18,10 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected, Unreachable
 from blackstart.loader.inventory import parse
-from blackstart.model.act import parse_act
-from blackstart.model.census import Census, with_census_additions
-from blackstart.model.finding import FINDINGS, decide
-from blackstart.model.proxmox_guests import PROXMOX
+from blackstart.model.hypervisors.proxmox_guests import PROXMOX
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import FINDINGS, decide
+from blackstart.model.site.census import Census, with_census_additions
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 from tests.support.sites import site_loader

@@ -6,18 +6,18 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from blackstart.model.boot_graph import BootGraph
-from blackstart.model.circumstances import HighAvailability
-from blackstart.model.facts import (
+from blackstart.model.hosts.boot import FstabLine
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.outages.boot_graph import BootGraph
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import (
     GuestFacts,
     Observed,
     ProxmoxClusterFacts,
     SiteFacts,
     unknown_record,
 )
-from blackstart.model.host_boot import FstabLine
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import StorageDefinition
+from blackstart.model.snapshots.precondition_facts import HighAvailability
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootInputs, HostNames
 

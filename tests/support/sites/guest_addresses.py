@@ -7,20 +7,26 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.address_book import Book
-from blackstart.model.address_findings import Judged, evaluate_address_book
-from blackstart.model.address_rows import address_book
-from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, FailoverState, HostEntry, Lease
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.maas_facts import (
+from blackstart.model.network.address_book import Book
+from blackstart.model.network.address_findings import Judged, evaluate_address_book
+from blackstart.model.network.address_rows import address_book
+from blackstart.model.network.dhcp_facts import (
+    AddressRange,
+    DhcpFacts,
+    FailoverState,
+    HostEntry,
+    Lease,
+)
+from blackstart.model.network.maas_facts import (
     DnsRecord,
     DynamicRange,
     MaasFacts,
     Reservation,
     Subnet,
 )
-from blackstart.model.observed import unknown_record
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.observed import unknown_record
 from tests.support.invariants.drill_evidence import facts, seen, site
 
 BOX, FAR = "bc:24:11:00:00:01", "bc:24:11:00:00:02"

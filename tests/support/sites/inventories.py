@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 CONSENT = {"until": "2099-12-31"}
 

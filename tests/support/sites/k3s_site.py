@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.practice.simulation.snapshot import observed
 
 LOGIN = {"token": "env:TOKEN", "ca": "file:/etc/ca.pem"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.maas_facts import (
+from blackstart.model.network.maas_facts import (
     BootImage,
     DnsRecord,
     DynamicRange,

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from blackstart.model.cause import Cause
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.cause import Cause
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 from blackstart.predict.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.predict.power.setup import build_power_setup
 

@@ -20,7 +20,7 @@ from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import PowerControl
-from blackstart.model.inventory import Consent, Inventory
+from blackstart.model.site.inventory import Consent, Inventory
 from blackstart.practice.simulation.drivers import SimulatedPower
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World

@@ -5,13 +5,13 @@ from __future__ import annotations
 from random import Random
 from typing import Any
 
-from blackstart.model.observed import unknown_fact
-from blackstart.model.power_history import (
+from blackstart.model.outages.power_history import (
     PowerStep,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
+from blackstart.model.values.observed import unknown_fact
 from blackstart.predict.power.topology import Machine, Monitor, PowerSetup, Supply, Timer
 
 UNSEEN = unknown_fact("test", "not read")

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.ups import read_power
 from blackstart.predict.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.predict.power.setup import build_power_setup

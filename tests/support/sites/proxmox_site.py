@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from blackstart.model.circumstances import HighAvailability, Managed
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
     ClusterVotes,
     GuestPlan,
@@ -27,12 +23,16 @@ from blackstart.model.proxmox_facts import (
     ThinPool,
     Volume,
 )
-from blackstart.model.readiness import (
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
+from blackstart.model.snapshots.readiness import (
     BmcFacts,
     HostFiles,
     HypervisorAndBmcFacts,
     PveConfigBackup,
 )
+from blackstart.model.values.observed import Observed
 from tests.support.invariants import drill_evidence as drilled
 from tests.support.invariants.drill_evidence import seen
 

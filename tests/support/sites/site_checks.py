@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.finding import FINDINGS, Finding
+from blackstart.model.results.finding import FINDINGS, Finding
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 

@@ -9,8 +9,8 @@ from typing import Any
 from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.time import SystemClock
-from blackstart.model.facts import CertificateFacts, GuestFacts, Observed, unknown_record
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
 from blackstart.observe.collect.site import SiteCollector
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.paths import ROOT

@@ -34,9 +34,9 @@ from blackstart.drivers.sections import SectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.mounting import DISK, is_network_fstype
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.fstab import DISK, is_network_fstype
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.read import ViewReader
 from blackstart.observe.clusters.script import ABSENT, cluster_sections
 from blackstart.observe.collect.circumstances import HostCircumstances

@@ -2,7 +2,7 @@
 
 from datetime import date
 
-from blackstart.model.inventory import Tolerance
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.model import Listener, Ports
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units

@@ -7,8 +7,8 @@ from functools import cache
 import yaml
 
 from blackstart.drivers import sections
-from blackstart.model.cluster import Cluster, Health, Member, Resource, View
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource, View
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.merge import merge
 from tests.support.hosts.local_runner import LocalRunner, tool

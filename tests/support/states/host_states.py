@@ -1,6 +1,6 @@
 """Builders of small host states."""
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import (
     Certificate,
     Database,

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.base import CommandResult
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from tests.support.hosts.local_runner import LocalRunner, tool
 
 UUID = "8f2c1111-2222-4333-8444-555566667777"

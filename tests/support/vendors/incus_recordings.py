@@ -17,7 +17,7 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.rescue import collect_rescue_notes
 from blackstart.practice.simulation.world import World
 from tests import programs

@@ -14,7 +14,7 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.libvirt.domains import collect_domains, survey_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.world import World
 from tests.support.machines.libvirt_guests import mac, set_scene, uuid
 from tests.support.machines.libvirtd import libvirt_host

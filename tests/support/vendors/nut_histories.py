@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from blackstart.model.power_history import (
+from blackstart.model.outages.power_history import (
     PowerStep,
     battery_low_event,
     mains_failure_event,

@@ -11,7 +11,7 @@ import pytest
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
-from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_node import COROSYNC

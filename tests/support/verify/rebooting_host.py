@@ -3,8 +3,8 @@
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_fact
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import Listener, Ports
 from blackstart.verify.verification import reboots
 from blackstart.verify.verification.memory import HostMemory, Snapshot

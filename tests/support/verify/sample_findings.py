@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import date
 
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from tests.support.sites.inventories import small_site
 
 TODAY = date(2026, 6, 15)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Finding
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
 from tests.support.verify.sample_findings import finding
 
 LONG = "a-guest-with-a-name-of-sixty-three-letters-as-host-names-may-be"

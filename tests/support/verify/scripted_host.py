@@ -19,12 +19,12 @@ from blackstart.cli.main import blackstart
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unreachable
 from blackstart.loader.inventory import load
-from blackstart.model.cause import Cause
-from blackstart.model.census import Census
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.observed import Observed
-from blackstart.model.verdict import Judgement, Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.results.verify_result import VerifyResult
+from blackstart.model.site.census import Census
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState, System, Unit, Units
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.observe.probes.plan import probes_for

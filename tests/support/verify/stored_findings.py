@@ -3,10 +3,10 @@
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from blackstart.model.finding import Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import Deficiency, Details
 from blackstart.verify.verification.evidence import Evidence, apply_evidence

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.power_switch import PowerSwitch
-from blackstart.model.redundancy import declared_guest_clusters, service_by_critical_guest
+from blackstart.model.site.power_switch import PowerSwitch
+from blackstart.model.site.redundancy import declared_guest_clusters, service_by_critical_guest
 from tests.support.checks.backup_cases import (
     FRESH,
     JOBS,

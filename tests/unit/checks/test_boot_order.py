@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.proxmox_facts import StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootInputs
 from tests.support.common import inline_pytest
@@ -28,7 +28,7 @@ from tests.support.sites.graph_sites import (
 
 CONFTEST = """
 import pytest
-from blackstart.model.boot_graph import BootGraph
+from blackstart.model.outages.boot_graph import BootGraph
 
 @pytest.fixture(scope="session")
 def boot_graph():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.model.boot_graph import Support
+from blackstart.model.outages.boot_graph import Support
 
 PARTS = tuple("abcdefgh")
 NEEDS = st.fixed_dictionaries(

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.finding import Breaks, Severity
+from blackstart.model.results.finding import Breaks, Severity
 from tests.support.paths import ROOT
 
 CATALOGUE = ROOT / "docs/checks-catalogue.md"

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.facts import SiteFacts
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from tests.support.checks.proxmox_cases import guest_facts, nothing_seen
 from tests.support.common import inline_pytest
 from tests.support.invariants.drill_evidence import seen
@@ -22,8 +22,8 @@ FILES = (
 )
 CONFTEST = """
 import pytest
-from blackstart.model.facts import SiteFacts
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 
 @pytest.fixture(scope="session")
 def facts():

@@ -6,10 +6,10 @@ import pytest
 
 from blackstart.checking import Found
 from blackstart.errors import Unproven
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hypervisors.proxmox_facts import (
     ClusterVotes,
 )
-from blackstart.model.readiness import HostFiles
+from blackstart.model.snapshots.readiness import HostFiles
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.cluster_cases import (
     HEALTHY,

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Found
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from tests.support.checks.host_boots import answers, ask, checks, fstab, rewritten, saying
 from tests.support.checks.host_drifts import UNITS, Drift, container, crypttab, engine, unit

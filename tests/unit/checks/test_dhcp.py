@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.facts import Observed
+from blackstart.model.snapshots.facts import Observed
 from tests.support.checks.k3s_cases import CONFTEST
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import inventory_text

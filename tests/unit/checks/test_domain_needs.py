@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.libvirt.domains import collect_domains
-from blackstart.model.domain_needs import DomainRequirement
+from blackstart.model.hypervisors.domain_needs import DomainRequirement
 from tests.support.checks.host_boots import answers
 from tests.support.checks.look_files import Look
 from tests.support.vendors.fake_virsh import ANSWERS, INFO, UUID, Host

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.act import parse_act
-from blackstart.model.dhcp_facts import AddressRange
-from blackstart.model.finding import Finding, decide
-from blackstart.model.proxmox_facts import ProxmoxFacts, StorageDefinition
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, StorageDefinition
+from blackstart.model.network.dhcp_facts import AddressRange
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import Finding, decide
 from blackstart.plugin import _skip_or_raise_without_guests
 from blackstart.plugin.checks import finding_of
 from tests.support.checks.check_cases import (

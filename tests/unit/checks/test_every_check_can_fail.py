@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from blackstart.checking import expect
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from tests.support.checks.check_cases import EVERY, heard, red, verdict, well
 from tests.support.checks.check_runner import CHECKS
 from tests.support.checks.missing_facts import blinded, lessened

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from blackstart.errors import Found
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import answers, ask, checks, saying
 from tests.support.invariants.drill_evidence import site

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import unknown_record
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.values.observed import unknown_record
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.guest_network_cases import RED, TAGGED, given
 from tests.support.checks.host_boots import rewritten, well

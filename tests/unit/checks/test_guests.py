@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.circumstances import Managed
-from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+from blackstart.model.snapshots.precondition_facts import Managed
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.guest_cases import (
     EFI,

@@ -10,9 +10,9 @@ import pytest
 from blackstart.drills.engine.steady_state import find_guests_left_stopped
 from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import Site
-from blackstart.model.circumstances import HighAvailability, Managed
-from blackstart.model.facts import SiteFacts
-from blackstart.model.observed import Observed
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
+from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.drivers import SimulatedCluster
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import shared_site

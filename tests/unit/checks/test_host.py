@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.host_boot import EmergencyShell, HostBootFacts, Kernels
-from blackstart.model.host_storage import FreeSpace
-from blackstart.model.observed import Observed, unknown_record
+from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts, Kernels
+from blackstart.model.hosts.storage import FreeSpace
+from blackstart.model.values.observed import Observed, unknown_record
 from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import (
     answers,

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from blackstart.model.subjects import hosts_with_ssh_login
+from blackstart.model.outages.subjects import hosts_with_ssh_login
 from blackstart.plugin.checks import FINDINGS
 from tests.support.checks.host_boots import SUBJECTS, checks, well
 from tests.support.checks.host_conftest import CONFTEST

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.checking import HostBootView
 from blackstart.errors import Found, Unproven
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.plugin.checks import finding_of
 from tests.support.checks.host_boots import saying, well
 

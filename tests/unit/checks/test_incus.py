@@ -15,12 +15,12 @@ from blackstart.drivers.incus.guests import IncusGuests, survey_instances
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import InventoryError, Rejected
 from blackstart.loader.inventory import parse
-from blackstart.model.boot_graph import BootGraph, LinkKind
-from blackstart.model.facts import GuestFacts, SiteFacts
-from blackstart.model.guest_ids import guest_id_and_tool
-from blackstart.model.incus_guests import CLUSTERED
-from blackstart.model.inventory import Inventory
-from blackstart.model.reach import Reach, State
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.hypervisors.incus_guests import CLUSTERED
+from blackstart.model.outages.boot_graph import BootGraph, LinkKind
+from blackstart.model.results.reachability import Reach, State
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import GuestFacts, SiteFacts
 from blackstart.observe.collect.host.capture import build_pseudonyms, format_capture
 from blackstart.observe.collect.readiness import ReadinessCollector
 from blackstart.observe.discover.document import render_hosts_inventory

@@ -13,11 +13,11 @@ from blackstart.drills.invariants import addresses_stable
 from blackstart.drivers.proxmox.answers import parse_agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.loader.inventory import parse
-from blackstart.model.address_findings import evaluate_address_book
-from blackstart.model.address_rows import address_book
-from blackstart.model.guest_address import Known, address_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.hypervisors.guest_address import Known, address_of
+from blackstart.model.network.address_findings import evaluate_address_book
+from blackstart.model.network.address_rows import address_book
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.here import describe_local_machine
 from blackstart.observe.collect.host.state import _parse_addresses as host_addresses
 from blackstart.observe.collect.name_round import query_declared_names

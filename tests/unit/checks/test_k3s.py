@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.facts import Observed
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
+from blackstart.model.snapshots.facts import Observed
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from tests.support.checks.k3s_cases import CONFTEST, cluster, node, seen, server
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import inventory_text

@@ -15,11 +15,11 @@ from blackstart.drivers.libvirt.domains import (
 )
 from blackstart.drivers.sections import run
 from blackstart.errors import Unproven
-from blackstart.model.libvirt_guests import QEMU
-from blackstart.model.observed import Observed, unknown_record
-from blackstart.model.readiness import (
+from blackstart.model.hypervisors.libvirt_guests import QEMU
+from blackstart.model.snapshots.readiness import (
     LibvirtFacts,
 )
+from blackstart.model.values.observed import Observed, unknown_record
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.libvirt_cases import (
     AGAIN,

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.maas.answers import parse_rack_controllers
-from blackstart.model.facts import unknown_record
-from blackstart.model.maas_facts import MaasFacts, RackController, RackService
+from blackstart.model.network.maas_facts import MaasFacts, RackController, RackService
+from blackstart.model.snapshots.facts import unknown_record
 from tests.support.checks.k3s_cases import CONFTEST
 from tests.support.checks.maas_cases import DNS, QUIET
 from tests.support.common import inline_pytest

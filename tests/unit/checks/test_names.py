@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.checks.check_runner import checks_in
 from tests.support.checks.dns_cases import WELL, answering, lab
 from tests.support.invariants.drill_evidence import lost, seen, site

@@ -10,7 +10,7 @@ import re
 import pytest
 
 from blackstart.errors import Found
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from tests.support.checks.host_boots import ask, checks, fstab, saying
 from tests.support.invariants.drill_evidence import document, site
 

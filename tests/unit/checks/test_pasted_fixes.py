@@ -15,8 +15,8 @@ from blackstart.checking.fixes import (
 from blackstart.checking.interfaces import persist_address_fix
 from blackstart.checks.test_by_hand import _server_unit_fix
 from blackstart.checks.test_fstab import _option_fix
-from blackstart.model.host_by_hand import ManualProcess
-from blackstart.model.host_services import ChangedService
+from blackstart.model.hosts.manual_changes import ManualProcess
+from blackstart.model.hosts.services import ChangedService
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.checks.host_boots import well
 from tests.support.invariants.drill_evidence import seen

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.facts import SiteFacts, unknown_record
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+from blackstart.model.snapshots.facts import SiteFacts, unknown_record
 from blackstart.observe.collect.host.names import read_hosts
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.cluster_cases import device_at

@@ -10,8 +10,8 @@ from paramiko import RSAKey
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.ssh.known_hosts import read as read_known_hosts
-from blackstart.model.address_findings import evaluate_address_book
-from blackstart.model.address_rows import address_book
+from blackstart.model.network.address_findings import evaluate_address_book
+from blackstart.model.network.address_rows import address_book
 from blackstart.observe.collect.host.ifupdown import MAIN, read_interfaces, sdn_file_state
 from blackstart.observe.collect.upkeep import (
     ABSENT,

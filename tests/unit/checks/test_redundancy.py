@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.redundancy import declared_guest_clusters
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.site.redundancy import declared_guest_clusters
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.predict.graph.builder import BootInputs
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from tests.support.checks.check_runner import checks_in

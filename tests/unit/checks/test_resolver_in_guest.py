@@ -3,8 +3,8 @@
 import pytest
 
 from blackstart.checking import Found
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.values.observed import Observed
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.sites.appliance import ADDRESS, NEIGHBOUR, two_nodes, with_pihole
 

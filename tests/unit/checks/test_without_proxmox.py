@@ -8,8 +8,8 @@ import shutil
 import pytest
 
 from blackstart.drivers.absent import NoGuestControl
-from blackstart.model.finding import FINDINGS
-from blackstart.model.inventory import Inventory
+from blackstart.model.results.finding import FINDINGS
+from blackstart.model.site.inventory import Inventory
 from tests.support.checks import libvirt_cases as libvirt
 from tests.support.checks.check_runner import CHECKS
 from tests.support.checks.host_boots import well
@@ -58,7 +58,7 @@ def test_site_without_proxmox_has_no_unproven_checks(
 
 
 READINESS = """def readiness(self):
-        from blackstart.model.readiness import HypervisorAndBmcFacts
+        from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
         return HypervisorAndBmcFacts.model_validate_json({ready!r})
 """
 

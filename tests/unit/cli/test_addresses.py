@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.invariants.drill_evidence import document, lost, seen
 from tests.support.sites.guest_addresses import (
     BOX,

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from rich.text import Text
 
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.plugin import PYTEST_SEQUENCES
 from blackstart.ui.console import Console
 from blackstart.ui.streams import FilteredStream

@@ -6,9 +6,9 @@ from datetime import date
 
 import pytest
 
-from blackstart.model.act import Act, parse_act
-from blackstart.model.finding import Breaks, Severity, decide, expired_acceptance_findings
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import Act, parse_act
+from blackstart.model.results.finding import Breaks, Severity, decide, expired_acceptance_findings
+from blackstart.model.results.verdict import Verdict
 from tests.support.sites.inventories import small_site
 from tests.support.verify.sample_findings import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
 

@@ -11,7 +11,7 @@ import pytest
 from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.loader.inventory import parse
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.discover.document import MaasFound, render_proxmox_inventory
 from blackstart.observe.discover.entrance import Entrance
 from blackstart.observe.discover.members import Access

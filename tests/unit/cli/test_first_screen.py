@@ -9,9 +9,9 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from blackstart.model.finding import Accepted, Finding, decide
-from blackstart.model.inventory import Acceptance
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Accepted, Finding, decide
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Acceptance
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.verify import Report, show, sort_findings
 from blackstart.ui.terminal import LABEL_WIDTH

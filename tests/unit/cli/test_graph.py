@@ -14,10 +14,10 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, Unreachable
-from blackstart.model.host_boot import HostBootFacts, HostsLine
-from blackstart.model.observed import Observed, unknown_record
-from blackstart.model.proxmox_facts import unknown_proxmox_facts
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.hosts.boot import HostBootFacts, HostsLine
+from blackstart.model.hypervisors.proxmox_facts import unknown_proxmox_facts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.values.observed import Observed, unknown_record
 from blackstart.predict.forecast.boot_inputs import boot_inputs_of
 from blackstart.predict.graph.builder import BootInputs
 from blackstart.runtime.shipped import resolve_test_argument

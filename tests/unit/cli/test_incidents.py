@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from blackstart.cli.incidents import Replays
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, Refusal, UsageError
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.rack import host, record
 from blackstart.practice.rack.record import Record
 from blackstart.practice.replay.records import replay_digest

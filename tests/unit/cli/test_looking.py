@@ -21,8 +21,8 @@ from blackstart.connect.wiring import connect
 from blackstart.drivers.base import Site
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.inventory import Inventory
-from blackstart.model.readiness import HypervisorAndBmcFacts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect import looking
 from blackstart.observe.collect.looking import FACTS, HOSTS, READINESS, take_snapshots
 from blackstart.practice.simulation.world import Lies, World

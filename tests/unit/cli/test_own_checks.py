@@ -9,8 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity, deduplicate_findings
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import (
+    FINDINGS,
+    Breaks,
+    Finding,
+    Severity,
+    deduplicate_findings,
+)
+from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.shipped import PACKAGE, shipped_argument
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST, SCENARIO, inventory_text

@@ -10,7 +10,7 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart import kill_service, restart_service, step_clock, stop_service
 from blackstart.drills.engine import Drill
 from blackstart.errors import ScenarioError
-from blackstart.model.parts import Path
+from blackstart.model.site.sections import Path
 from tests.support.common import inline_pytest
 from tests.support.docs import authoring
 from tests.support.drills.plugin_runner import inventory_text

@@ -16,8 +16,8 @@ import pytest
 from blackstart.cli.verify_twin import Twins
 from blackstart.drills.faults.reboot import reboot
 from blackstart.errors import UsageError
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.deficiency import Deficiency
@@ -120,9 +120,9 @@ def test_twin_is_upgraded_only_with_before_upgrade(
 
 
 CHANGED = """
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_services import ChangedService
-from blackstart.model.observed import Observed, unknown_record
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.services import ChangedService
+from blackstart.model.values.observed import Observed, unknown_record
 
 @pytest.fixture(scope="session")
 def host_boots():
@@ -483,8 +483,8 @@ def test_missing_checks_directory_is_a_usage_error(tmp_path: Path) -> None:
 
 REFERENCE = """
 from blackstart.errors import UsageError
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 
 @pytest.fixture(scope="session")
 def site(inventory):

@@ -13,9 +13,9 @@ from blackstart.cli.verify_hosts import read_named
 from blackstart.connect.wiring import connect
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import Unreachable
-from blackstart.model.cause import needs_root_cause
-from blackstart.model.circumstances import Here, Route
-from blackstart.model.observed import Observed
+from blackstart.model.results.cause import needs_root_cause
+from blackstart.model.snapshots.precondition_facts import Here, Route
+from blackstart.model.values.observed import Observed
 from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, plain, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
 

@@ -23,7 +23,7 @@ from blackstart.connect import access
 from blackstart.drills.faults.base import manual_command
 from blackstart.drivers.names import DnsLookup
 from blackstart.errors import BlackstartError, ProbeBroken, Unproven, Unreachable
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.discover.document import render_hosts_inventory
 from blackstart.observe.probes.plan import probes_for
 from tests import programs

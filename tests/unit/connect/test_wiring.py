@@ -14,7 +14,7 @@ from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.site import SiteCollector
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port

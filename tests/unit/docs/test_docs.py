@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.cli.main import COMMANDS
 from blackstart.drills.safety.guard import GUARDS
-from blackstart.model.fault_table import SHIPPED
+from blackstart.model.faults.table import SHIPPED
 from tests.support.docs.authoring import (
     API_PAGE,
     HELPERS_PAGE,

@@ -12,7 +12,7 @@ import pytest
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants.base import Invariant
 from blackstart.errors import Found
-from blackstart.model import fault_table
+from blackstart.model.faults import table
 from blackstart.practice.simulation.world import World
 from tests.support.checks.host_boots import fstab
 from tests.support.docs.authoring import PAGE
@@ -37,9 +37,9 @@ def test_the_first_scenario_passes_on_every_node(pytester: pytest.Pytester) -> N
 
 
 def test_the_fault_can_be_consented_to() -> None:
-    with patch.dict(fault_table._own):
+    with patch.dict(table._own):
         exec(block("custom_fault("), {})
-        assert fault_table.faults()["hidden-page"].applies_to == ("guests",)
+        assert table.faults()["hidden-page"].applies_to == ("guests",)
 
 
 def test_the_invariant_judges_every_node(tmp_path: Path) -> None:

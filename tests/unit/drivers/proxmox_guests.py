@@ -8,7 +8,7 @@ from typing import Any
 from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.time import SystemClock
-from blackstart.model.inventory import Guest
+from blackstart.model.site.inventory import Guest
 from tests.support.servers.tls_server import Reply
 from tests.support.vendors.pve_responses import data
 

@@ -9,8 +9,8 @@ import pytest
 
 from blackstart.drivers.dhcp import client as module
 from blackstart.drivers.dhcp.client import DhcpLeases, Kind
-from blackstart.model.dhcp_facts import LeaseTrial
-from blackstart.model.observed import Observed
+from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.values.observed import Observed
 from tests.support.servers.dhcp_server import Asked, Script, Server, answer, serving_beside
 
 SERVER = "127.0.0.1"

@@ -7,7 +7,7 @@ import pytest
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.grammar import MAX_CHARACTERS, MAX_DEPTH, parse_statements
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import AddressRange
+from blackstart.model.network.dhcp_facts import AddressRange
 from tests.support.vendors.dhcpd_files import CONFIGURATION, needs_recorded, recorded
 
 SUBNET = "subnet 192.0.2.0 netmask 255.255.255.0 {{ {} }}"

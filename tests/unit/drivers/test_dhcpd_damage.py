@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import HostEntry
+from blackstart.model.network.dhcp_facts import HostEntry
 from tests.support.common.text_strategies import CHARACTERS
 from tests.support.vendors.dhcpd_files import CONFIGURATION, LEASES, RECORDED, recorded
 

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
 from blackstart.errors import Malformed
-from blackstart.model.dhcp_facts import HostEntry
+from blackstart.model.network.dhcp_facts import HostEntry
 from tests.support.vendors.dhcpd_files import LEASES, needs_recorded, recorded
 
 

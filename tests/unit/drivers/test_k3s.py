@@ -16,7 +16,7 @@ import pytest
 from blackstart.drivers import k3s as module
 from blackstart.drivers.k3s import K3sServers
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.model.k3s_facts import K3sNode
+from blackstart.model.snapshots.k3s_facts import K3sNode
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving
 from tests.unit.drivers import k3s_responses as answers

@@ -12,7 +12,7 @@ from blackstart.drivers.https import Bounds, JsonApi, Trust
 from blackstart.drivers.known_addresses import resolve
 from blackstart.drivers.ssh.connection import SshTarget, connect_verified
 from blackstart.errors import Unproven, Unreachable, Untrusted
-from blackstart.model.families import family
+from blackstart.model.values.ip_addresses import family
 from blackstart.verify.verification.named import Named
 from blackstart.verify.verification.outage import unresolved_name_findings
 from tests.support.servers import sshd

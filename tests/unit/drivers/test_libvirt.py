@@ -13,11 +13,11 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.libvirt.domains import collect_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests, disk_config_key
 from blackstart.errors import Rejected, TimedOut
-from blackstart.model.changes import StopGuest
-from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.guest_volumes import volumes_opened_at_start
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.changes import StopGuest
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
+from blackstart.model.snapshots.facts import GuestFacts
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.vendors.fake_virsh import (
     AGENT_SILENT,

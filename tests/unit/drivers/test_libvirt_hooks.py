@@ -16,7 +16,7 @@ from blackstart.drivers.libvirt.hooks import (
 )
 from blackstart.drivers.sections import run
 from blackstart.errors import Rejected
-from blackstart.model.libvirt_guests import QEMU
+from blackstart.model.hypervisors.libvirt_guests import QEMU
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.vendors.libvirt_hook_cases import CASES
 

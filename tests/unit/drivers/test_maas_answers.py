@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from blackstart.drivers.maas import answers
 from blackstart.errors import Rejected
-from blackstart.model.maas_facts import DynamicRange, Reservation
+from blackstart.model.network.maas_facts import DynamicRange, Reservation
 from tests.support.common.text_strategies import CHARACTERS
 
 VLAN = {"id": 5001, "dhcp_on": True, "primary_rack": "aaaaaa", "secondary_rack": "bbbbbb"}

@@ -16,7 +16,7 @@ from blackstart.drivers.https import HttpResponse, JsonApi
 from blackstart.drivers.maas import api as maas_api
 from blackstart.drivers.maas.api import Key, MaasApi, parse_key
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
-from blackstart.model.reach import State
+from blackstart.model.results.reachability import State
 from blackstart.observe.doctor.rounds import result_for_error
 from blackstart.runtime.redaction import REDACTED, redact
 from tests.support.servers.sshd import free_port

@@ -17,7 +17,7 @@ from blackstart.drivers import mqtt
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring

@@ -10,7 +10,7 @@ import pytest
 from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.parts import fingerprint as plain
+from blackstart.model.site.sections import fingerprint as plain
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 from tests.support.vendors.pve_responses import data
 

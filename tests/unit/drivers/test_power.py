@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drivers.power import PreferredPower
 from blackstart.errors import DriverError, NotOffered, Rejected, TimedOut, Unreachable, Untrusted
-from blackstart.model.cause import Cause
+from blackstart.model.results.cause import Cause
 from tests.support.vendors.fake_power import Way
 
 QUESTIONS = ("state", "back_on_by", "restore_policy")

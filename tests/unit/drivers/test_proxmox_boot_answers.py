@@ -10,7 +10,11 @@ import pytest
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.answers import parse_boolean, parse_integer
 from blackstart.errors import Rejected
-from blackstart.model.guest_volumes import memory_range_mib, vm_boot_order, volumes_opened_at_start
+from blackstart.model.hypervisors.guest_volumes import (
+    memory_range_mib,
+    vm_boot_order,
+    volumes_opened_at_start,
+)
 from tests.support.vendors.pve_responses import needs_captures, replay
 
 

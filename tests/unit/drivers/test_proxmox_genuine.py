@@ -19,7 +19,7 @@ from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import DriverError, Unreachable
-from blackstart.model.proxmox_facts import Pool
+from blackstart.model.hypervisors.proxmox_facts import Pool
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server
 from tests.support.vendors.pve_responses import data, needs_captures, replay
 

@@ -11,7 +11,7 @@ from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
-from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from tests.support.servers.tls_server import Server
 from tests.support.vendors.pve_responses import data
 

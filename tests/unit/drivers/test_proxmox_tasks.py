@@ -7,7 +7,7 @@ import pytest
 from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.errors import Rejected, TimedOut, Unreachable
-from blackstart.model.circumstances import Vitals
+from blackstart.model.snapshots.precondition_facts import Vitals
 from tests.support.servers.tls_server import Asked, Reply, Server
 from tests.support.vendors.pve_responses import data, from_log, needs_captures, replay
 

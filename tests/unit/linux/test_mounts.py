@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from blackstart.model.mounting import is_network_fstype
+from blackstart.model.hosts.fstab import is_network_fstype
 from blackstart.observe.hoststate.kubernetes.probe import node
 
 

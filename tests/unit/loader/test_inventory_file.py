@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from blackstart.errors import InventoryError
 from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.inventory import load, parse
-from blackstart.model import fault_table
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults import table
+from blackstart.model.site.inventory import Inventory
 from tests.support.common.text_strategies import CHARACTERS
 from tests.support.paths import ROOT
 
@@ -46,9 +46,9 @@ class Case:
 def with_faults(text: str) -> str:
     """Fills in the lists of faults, so that a new one does not change the expected messages."""
     for kind in ("nodes", "guests"):
-        fitting = (name for name, row in fault_table.SHIPPED.items() if kind in row.applies_to)
+        fitting = (name for name, row in table.SHIPPED.items() if kind in row.applies_to)
         text = text.replace(f"<faults of {kind}>", ", ".join(fitting))
-    return text.replace("<faults>", ", ".join(fault_table.SHIPPED))
+    return text.replace("<faults>", ", ".join(table.SHIPPED))
 
 
 def cases() -> Iterator[Case]:
@@ -139,7 +139,7 @@ def test_inventory_accepts_a_glob_pattern_as_the_path_of_a_tolerate_entry(path: 
 
 @pytest.fixture(autouse=True)
 def _no_own_faults() -> Iterator[None]:
-    with patch.dict(fault_table._own, clear=True):
+    with patch.dict(table._own, clear=True):
         yield
 
 

@@ -12,8 +12,8 @@ import pytest
 from blackstart.drills.faults.own import custom_fault
 from blackstart.errors import InventoryError
 from blackstart.loader.inventory import load
-from blackstart.model import fault_table
-from blackstart.model.fault_table import faults, kind_of
+from blackstart.model.faults import table
+from blackstart.model.faults.table import faults, kind_of
 from tests.support.hosts.scripted_runner import scripted
 
 SITE = """\
@@ -39,7 +39,7 @@ quiet_log = custom_fault(
 def _as_before() -> Iterator[None]:
     """What a test registers or imports is gone after it."""
     path, modules = list(sys.path), set(sys.modules)
-    with patch.dict(fault_table._own):
+    with patch.dict(table._own):
         yield
     sys.path[:] = path
     for name in set(sys.modules) - modules:

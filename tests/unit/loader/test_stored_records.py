@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.loader.stored import DamagedFile, UnusableFile
-from blackstart.model.finding import Origin
+from blackstart.model.results.finding import Origin
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.directory import read_directory

@@ -15,9 +15,9 @@ from distributed import Client, get_worker
 
 from blackstart.connect.wiring import connect
 from blackstart.errors import TimedOut, Unproven, UsageError
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_record
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_record
 from blackstart.observe.collect.looking import ALL, FACTS, HOSTS, take_snapshots
 from blackstart.plugin import census, engine
 from tests.support.servers import sshd

@@ -11,7 +11,7 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.errors import Refusal
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.plugin import known_state
 from blackstart.practice.simulation.world import World
 from blackstart.reports.findings.deficiency import run_of_verify

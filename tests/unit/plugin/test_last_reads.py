@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.last_reads import last_reads_of
 from blackstart.runtime.shipped import PACKAGE
 

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.drills.faults.own import custom_fault
 from blackstart.drills.safety.terms import unused_path
-from blackstart.model import fault_table
+from blackstart.model.faults import table
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import SCENARIO, inventory_text, run
 from tests.support.paths import ROOT
@@ -309,7 +309,7 @@ def test_consent_to_an_own_fault_does_not_cover_ours_of_that_name(
     document = json.loads(inventory_text())
     document["nodes"]["a1"]["may_break"]["cpu-load"] = {"until": "2099-12-31"}
     words = (str(CPU_LOAD), f"--rootdir={pytester.path}", "--simulated", "-rs")
-    with patch.dict(fault_table._own):
+    with patch.dict(table._own):
         custom_fault("cpu-load", inject="on", active_if="is", undo="off", undone_if="was")
         result = run(pytester, *words, inventory=json.dumps(document))
     result.assert_outcomes(skipped=1)

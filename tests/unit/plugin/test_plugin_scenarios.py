@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.engine.scenario_lint import lint_scenario
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack import enter
 from tests.support.drills.plugin_runner import inventory_text, run
 from tests.support.paths import ROOT

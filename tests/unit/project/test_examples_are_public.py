@@ -50,7 +50,7 @@ def test_examples_use_only_the_public_api() -> None:
 @pytest.mark.parametrize(
     "source",
     [
-        "from blackstart.model.facts import SiteFacts",
+        "from blackstart.model.snapshots.facts import SiteFacts",
         "import blackstart.errors",
         "def test_late():\n    from blackstart import model",
         "from blackstart.checking import Found",

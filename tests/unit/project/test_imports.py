@@ -179,7 +179,7 @@ def test_no_module_is_part_of_an_import_cycle() -> None:
         for path in FILES
     }
     graph = {name: module_imports(path, set(paths)) - {name} for name, path in paths.items()}
-    assert "blackstart.model.inventory" in graph["blackstart.connect.wiring"]
+    assert "blackstart.model.site.inventory" in graph["blackstart.connect.wiring"]
     TopologicalSorter(graph).prepare()  # raises CycleError with the cycle
 
 

@@ -16,7 +16,7 @@ from blackstart.cli.main import blackstart
 from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.loader.inventory import load
-from blackstart.model.finding import FINDINGS
+from blackstart.model.results.finding import FINDINGS
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory

@@ -1,6 +1,6 @@
 """The rows of a verdict count only what was judged, and claim only the times that were seen."""
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import Units
 from blackstart.observe.hoststate.outages import Reading, time_boot

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from blackstart.predict.power.page import save_forecast
 from blackstart.reports.boot_graph.picture import draw

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drills.safety.journal import FILE_NAME, Journal
-from blackstart.model.verdict import MEASURED, Judgement, Verdict
+from blackstart.model.results.verdict import MEASURED, Judgement, Verdict
 from blackstart.predict.forecast.model import STEP, Forecast, Occasion
 from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary

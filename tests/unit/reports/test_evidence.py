@@ -19,7 +19,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.chain import next_chain_link
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.evidence.pack import (
     FINDINGS,

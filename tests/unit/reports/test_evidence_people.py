@@ -14,9 +14,9 @@ from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import Volume
-from blackstart.model.restore_points import KNOWN
+from blackstart.model.hypervisors.proxmox_facts import Volume
+from blackstart.model.hypervisors.restore_points import KNOWN
+from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise, write_summary

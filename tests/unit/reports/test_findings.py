@@ -16,9 +16,9 @@ from rich.console import Console
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.inventory import Acceptance, Inventory
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import (
     Book,

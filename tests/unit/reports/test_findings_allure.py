@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_results import results_in
 from blackstart.reports.findings.allure import write_findings
 

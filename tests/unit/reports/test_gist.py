@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import key_points_of
 from blackstart.reports.drill.summary import summarise

@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.history.picture import draw
 from blackstart.reports.history.record import History, history, is_flaky, slower_than_usual

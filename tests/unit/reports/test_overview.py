@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill.allure_results import environment, environments
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory

@@ -12,8 +12,8 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.reports.history.record import Missed, note_missed

@@ -7,12 +7,12 @@ import pytest
 from rich.console import Console
 
 from blackstart.drills.invariants.came_back import HostRecord, judge_host
-from blackstart.model.coverage import Coverage
-from blackstart.model.host_comparison import HostComparison, Row
-from blackstart.model.inventory import Tolerance
-from blackstart.model.observed import unknown_fact
-from blackstart.model.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.outages.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.host_comparison import HostComparison, Row
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Tolerance
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import Container, Mount
 from blackstart.practice.rack.demo.drills import DEFECTS

@@ -4,11 +4,11 @@ from datetime import UTC, date, datetime
 
 import pytest
 
-from blackstart.model.coverage import Coverage
-from blackstart.model.finding import CAME_BACK, Severity, decide
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.finding import CAME_BACK, Severity, decide
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports import verify
 from blackstart.ui.terminal import count_rows
 from tests.support.verify.scripted_host import SITE, finding

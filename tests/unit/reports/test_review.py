@@ -13,7 +13,7 @@ import pytest
 from blackstart.cli.report import read_report_status
 from blackstart.drills.safety import drill_cache
 from blackstart.drills.safety.open_faults import find_open_faults
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill import allure_program, drill_pages
 from blackstart.reports.drill.allure import render
 from blackstart.reports.drill.allure_results import write_result

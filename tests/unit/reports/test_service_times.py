@@ -5,7 +5,7 @@ from datetime import date
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.model.host_comparison import HostComparison
+from blackstart.model.results.host_comparison import HostComparison
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.earlier import past_drill
 from blackstart.reports.drill.gist import key_points_of, recovery_s

@@ -10,12 +10,12 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.copies.twin import loss
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.ages import format_age
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Breaks, Finding, Origin, Severity, decide
-from blackstart.model.verdict import Judgement, Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity, decide
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.results.verify_result import VerifyResult
+from blackstart.model.values.ages import format_age
 from blackstart.predict.power.page import save_forecast
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary

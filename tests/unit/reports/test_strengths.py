@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.journal import TWIN_OF
-from blackstart.model.strength import Strength
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.faults.strength import Strength
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.predict.forecast.estimates import operation_key
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.earlier import past_drills

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import JournalError
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import FILE_NAME, Summary, summarise, write_summary
 from tests.support.reports import drill_directory as told

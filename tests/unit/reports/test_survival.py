@@ -12,8 +12,8 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.journal import TWIN_OF
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.summary import write_summary

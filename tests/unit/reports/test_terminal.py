@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import TerminalSummary, _next_step, show
 from blackstart.runtime.invocation import repeating_options

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.drivers import notify
 from blackstart.loader.inventory import load
-from blackstart.model.facts import Observed, SiteFacts
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.practice.simulation import drivers
 from blackstart.practice.simulation.world import World
 from blackstart.verify.automation import notify as telling

@@ -19,7 +19,7 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.proxmox.answers import redacted_config_strings
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Rejected
-from blackstart.model.facts import Mount, SiteFacts
+from blackstart.model.snapshots.facts import Mount, SiteFacts
 from blackstart.observe.collect.rescue import SECTIONS, format_rescue_notes
 from blackstart.practice.simulation.snapshot import observed
 from blackstart.practice.simulation.world import World

@@ -7,8 +7,8 @@ import shlex
 from blackstart.copies.twin.blame.decision import Missing
 from blackstart.copies.twin.blame.lacks import server_of, upstreams_of
 from blackstart.copies.twin.loss import Loss
-from blackstart.model.hosting import node_of
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.hosting import node_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.invocation import blackstart_command
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from blackstart.copies.twin.upgrade.session import Session
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import StateChanges, join_first_names
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.logs import edited_access_files

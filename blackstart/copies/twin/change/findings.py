@@ -11,8 +11,8 @@ from blackstart.copies.twin.change.trial import ChangeTrial
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.loss import Loss
-from blackstart.model.finding import Finding
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import join_first_names
 
 NAMES_IN_SUMMARY = 3

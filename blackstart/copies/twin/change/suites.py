@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.upgrade.modifying import ModifyingTrial
-from blackstart.model.finding import Finding
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.suites.model import Outcome, SuiteRun
 from blackstart.predict.upgrades.job_log import NO_NETWORK
 

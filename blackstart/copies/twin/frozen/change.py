@@ -20,9 +20,9 @@ from blackstart.drills.safety.place import machine_directory, user_at_host
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError, Refusal, Rejected, Unproven
-from blackstart.model.deadman import FIRED, DeadMan
-from blackstart.model.inventory import Inventory
-from blackstart.model.steps import Change
+from blackstart.model.faults.deadman import FIRED, DeadMan
+from blackstart.model.faults.steps import Change
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command, inventory_file
 

@@ -19,8 +19,8 @@ from blackstart.drills.safety.place import machine_directory
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import every
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
-from blackstart.model.deadman import DeadMan
-from blackstart.model.inventory import Inventory
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.site.inventory import Inventory
 
 JOURNALS = Path("reports/twin-snapshots")
 """Apart from the journals of drills, so that no report counts a snapshot as a drill."""

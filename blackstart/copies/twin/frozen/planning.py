@@ -14,7 +14,7 @@ from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.place import machine_directory
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unreachable
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
 CONSENT = "twin-snapshot"

@@ -8,8 +8,8 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.deadman import HOME
-from blackstart.model.steps import Change, Undo
+from blackstart.model.faults.deadman import HOME
+from blackstart.model.faults.steps import Change, Undo
 from blackstart.pace import paced_seconds
 
 _SH = ShellFile(__file__)

@@ -16,7 +16,7 @@ from blackstart.copies.twin.guests.model import Vm
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import Section, SectionOutput, program_section, shell_section
-from blackstart.model.comparing import Comparing
+from blackstart.model.site.compare_options import Comparing
 
 PORTS = (22, 80, 443, 445, 3389, 8123)
 """Where guests are administered: ssh, web interfaces, Windows, and Home Assistant."""

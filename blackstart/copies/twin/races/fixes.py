@@ -9,7 +9,7 @@ from shlex import join, quote
 
 from blackstart.checking.fixes import DAEMON_RELOAD_COMMAND
 from blackstart.copies.twin.races.model import Failure, Fix, Kind, Topology
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 
 UNITS = "/etc/systemd/system"
 ONLINE = "network-online.target"

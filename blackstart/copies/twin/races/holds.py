@@ -14,7 +14,7 @@ from blackstart.copies.twin.races.model import DELAY_S, Fix, Round, Topology
 from blackstart.copies.twin.upgrade.session import Session
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.timeline import Timeline, read_timeline
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
-from blackstart.model.boot_graph import reachable_parts
+from blackstart.model.outages.boot_graph import reachable_parts
 
 DELAY_S = 45
 """How long providers stay held after everything that does not wait for them has started."""

@@ -10,8 +10,8 @@ from blackstart.copies.twin.comparison import Baseline
 from blackstart.copies.twin.loss import GUESTS, RESEMBLES, Lack, Loss
 from blackstart.copies.twin.races.holds import Journal
 from blackstart.copies.twin.races.model import Failure, Observation, Round
-from blackstart.model.host_units import mount_unit
-from blackstart.model.races import NAMES
+from blackstart.model.hosts.races import NAMES
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, Assessment
 from blackstart.observe.hoststate.behaviour.errors import new_errors

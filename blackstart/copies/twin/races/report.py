@@ -8,8 +8,8 @@ from blackstart.copies.twin.races.model import DELAY_S, Pair
 from blackstart.copies.twin.races.planner import precedes_all_services
 from blackstart.copies.twin.races.search import Case, Search
 from blackstart.copies.twin.races.survey import ENGINES
-from blackstart.model.coverage import count_items
-from blackstart.model.races import NETWORK, ConfirmedRace, Race, RaceTest
+from blackstart.model.hosts.races import NETWORK, ConfirmedRace, Race, RaceTest
+from blackstart.model.results.coverage import count_items
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.dependencies import address_providers

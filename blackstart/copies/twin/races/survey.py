@@ -13,8 +13,8 @@ from blackstart.copies.twin.upgrade.session import Session
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import is_remote as is_remote_type
-from blackstart.model.host_units import mount_unit
-from blackstart.model.races import NETWORK, Dependency, Use
+from blackstart.model.hosts.races import NETWORK, Dependency, Use
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.behaviour.model import Service

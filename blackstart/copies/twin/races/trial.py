@@ -17,7 +17,7 @@ from blackstart.copies.twin.races.search import Search
 from blackstart.copies.twin.races.survey import read_topology
 from blackstart.copies.twin.trial import Trial
 from blackstart.errors import DriverError, Unproven
-from blackstart.model.races import NETWORK, RaceTest
+from blackstart.model.hosts.races import NETWORK, RaceTest
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.startup.timeline import Timeline, read_timeline

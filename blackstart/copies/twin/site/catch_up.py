@@ -40,9 +40,9 @@ from blackstart.copies.twin.states import TWIN_PARTS
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.model.deadman import UNIT_PREFIX, DeadMan
-from blackstart.model.host_units import mount_unit
-from blackstart.model.hosting import node_of
+from blackstart.model.faults.deadman import UNIT_PREFIX, DeadMan
+from blackstart.model.hosts.units import mount_unit
+from blackstart.model.site.hosting import node_of
 from blackstart.observe.hoststate.assessment import Assessment
 from blackstart.observe.hoststate.readers import reader_for
 from blackstart.observe.hoststate.recovery import Done, Policy, Sample, Status, next_step

@@ -15,12 +15,12 @@ from urllib.parse import urlsplit
 from blackstart.copies.twin.site.lans import Ip
 from blackstart.copies.twin.site.layout import GUEST_VLANS, Layout, twin_guests
 from blackstart.copies.twin.site.survey import Survey
-from blackstart.model.consents import could_consent, required_values
-from blackstart.model.families import endpoint_parts
-from blackstart.model.fault_table import faults
-from blackstart.model.inventory import Consent, Guest, Inventory, Node, Service, SshAccess
-from blackstart.model.parts import Part
-from blackstart.model.subjects import subjects_of
+from blackstart.model.faults.table import faults
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.consents import could_consent, required_values
+from blackstart.model.site.inventory import Consent, Guest, Inventory, Node, Service, SshAccess
+from blackstart.model.site.sections import Part
+from blackstart.model.values.ip_addresses import endpoint_parts
 
 KEPT_AS_IS = frozenset(
     {"site", "domain", "dead_man", "tolerate", "accept", "not_applicable", "probing", "hold"}

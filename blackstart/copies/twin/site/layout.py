@@ -12,8 +12,8 @@ from ipaddress import IPv4Interface, ip_address, ip_interface, ip_network
 
 from blackstart.copies.twin.site.lans import Interface, Ip, Lan, Subnet, find_lans, free_address
 from blackstart.copies.twin.site.survey import Survey
-from blackstart.model.families import address_or_none
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ip_addresses import address_or_none
 
 GUEST_VLANS = "twin-guests"
 """This computer's interface on all VLANs in which only guests have addresses."""

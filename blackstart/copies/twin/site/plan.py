@@ -18,9 +18,9 @@ from blackstart.copies.twin.site.selection import select_nodes
 from blackstart.copies.twin.site.survey import Survey, nested_kvm_enabled, survey_site
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Unproven
-from blackstart.model.hosting import node_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import subjects_of
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.hosting import node_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.services.model import HostServices
 
 

@@ -12,11 +12,11 @@ from blackstart.drills.safety.journal import Journal, site_fields
 from blackstart.drills.safety.place import user_at_host
 from blackstart.drills.safety.terms import unused_path
 from blackstart.drivers.time import SystemClock
-from blackstart.model.hosting import node_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.reasons import Reason
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.hosting import node_of
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill.files import write_files
 
 SCENARIO = "test_cold_start"

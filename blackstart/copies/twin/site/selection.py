@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from blackstart.errors import UsageError
-from blackstart.model.document import did_you_mean
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.hosting import node_of
-from blackstart.model.inventory import Inventory
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.site.document import did_you_mean
+from blackstart.model.site.hosting import node_of
+from blackstart.model.site.inventory import Inventory
 
 
 def select_nodes(inventory: Inventory, named: Sequence[str]) -> tuple[str, ...]:

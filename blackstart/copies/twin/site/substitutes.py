@@ -20,7 +20,7 @@ from blackstart.copies.twin import packets
 from blackstart.copies.twin.site.inventory import addresses_of
 from blackstart.copies.twin.site.lans import Ip
 from blackstart.copies.twin.site.layout import Layout, Lease
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 
 _RECORD_TYPES = {4: dns.rdatatype.A, 6: dns.rdatatype.AAAA}
 Handler = Callable[[socket.socket], None]

@@ -21,10 +21,10 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import option_values, parse_mountinfo
-from blackstart.model.guest_ids import find_declared_guest
-from blackstart.model.guest_tools import TOOLS
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.hypervisors.guest_ids import find_declared_guest
+from blackstart.model.hypervisors.guest_tools import TOOLS
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S

@@ -9,9 +9,9 @@ from blackstart.copies.twin.coverage import assess_modified_twin, coverage_docum
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, Loss
 from blackstart.copies.twin.upgrade.trial import UpgradeTrial
-from blackstart.model.act import UPGRADE
-from blackstart.model.finding import Finding
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import UPGRADE
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.model import summarise_upgrade_size
 

@@ -18,9 +18,9 @@ from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.drills.faults.unit_steps import StartMainProcess
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.service_target import service_key
-from blackstart.model.steps import Undo
-from blackstart.model.undo import ENGINE_UNITS, StartUnit
+from blackstart.model.faults.service_target import service_key
+from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.undo import ENGINE_UNITS, StartUnit
 from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable
 from blackstart.observe.services.model import HostServices, Service, key_of

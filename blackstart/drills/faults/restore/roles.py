@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.cluster import ExclusiveRole, View
+from blackstart.model.snapshots.cluster import ExclusiveRole, View
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.promotion import exclusive_roles, reason_not_to_start
 from blackstart.observe.clusters.read import read_with_peers

@@ -10,7 +10,7 @@ from blackstart.drills.faults.restore.roles import find_role_conflict
 from blackstart.drills.faults.restore.steps import RestoreService
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.deadman import START_RECORDS
+from blackstart.model.faults.deadman import START_RECORDS
 from blackstart.observe.hoststate.logs import best_line, clean, clean_lines, read_failure_reason
 from blackstart.pace import paced
 

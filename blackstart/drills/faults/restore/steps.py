@@ -12,9 +12,9 @@ from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.drills.faults.steps import read_undo
 from blackstart.drivers.sections import ShellFile
 from blackstart.linux.systemd import quote_units
-from blackstart.model.cluster import ExclusiveRole
-from blackstart.model.deadman import START_RECORDS
-from blackstart.model.steps import Undo
+from blackstart.model.faults.deadman import START_RECORDS
+from blackstart.model.faults.steps import Undo
+from blackstart.model.snapshots.cluster import ExclusiveRole
 from blackstart.pace import paced_seconds
 
 MAX_ATTEMPTS = 2

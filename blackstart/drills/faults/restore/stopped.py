@@ -17,8 +17,8 @@ from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.oom_victims import ContainerId
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.steps import Undo
-from blackstart.model.undo import ENGINE_RUNS, ENGINE_UNITS
+from blackstart.model.faults.steps import Undo
+from blackstart.model.faults.undo import ENGINE_RUNS, ENGINE_UNITS
 
 _POLICY = "{{.HostConfig.RestartPolicy.Name}}"
 _ROW = "{{.Id}} {{.Name}} {{.State.ExitCode}} {{.HostConfig.RestartPolicy.MaximumRetryCount}}"

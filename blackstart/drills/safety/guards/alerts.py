@@ -6,10 +6,10 @@ import shlex
 from datetime import UTC, datetime
 
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
-from blackstart.model.fault_table import kind_of
-from blackstart.model.finding import valid_acceptances
-from blackstart.model.impact import impact
-from blackstart.model.monitor_results import NO_CRITICAL_ALERT
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.impact import impact
+from blackstart.model.results.finding import valid_acceptances
+from blackstart.model.results.monitor_results import NO_CRITICAL_ALERT
 from blackstart.observe.monitors.baseline import critical_alerts
 from blackstart.observe.monitors.reader import MonitorReader
 

@@ -8,12 +8,12 @@ from typing import Any, Protocol
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
-from blackstart.model.closed import is_nas_without_login
-from blackstart.model.cluster import Cluster, View
-from blackstart.model.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.impact import Impact, impact
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.outages.impact import Impact, impact
+from blackstart.model.site.without_ssh import is_nas_without_login
+from blackstart.model.snapshots.cluster import Cluster, View
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import read_with_peers
 

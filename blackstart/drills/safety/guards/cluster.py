@@ -5,10 +5,9 @@ from __future__ import annotations
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
 from blackstart.drills.safety.guards.redundancy import refuse_if_degraded, rulings_for_fault
 from blackstart.errors import Rejected
-from blackstart.model.circumstances import HighAvailability
-from blackstart.model.fault_table import kind_of
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.high_availability import (
+from blackstart.model.faults.table import kind_of
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.hypervisors.high_availability import (
     Stop,
     active_ha_guests,
     guests_failing_over,
@@ -16,6 +15,7 @@ from blackstart.model.high_availability import (
     replica_failover_harm_and_fix,
     why_survivors_would_not_fence,
 )
+from blackstart.model.snapshots.precondition_facts import HighAvailability
 from blackstart.observe.clusters.kinds import proxmox
 from blackstart.observe.clusters.merge import locate
 from blackstart.observe.clusters.rules import (

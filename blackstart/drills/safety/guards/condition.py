@@ -14,18 +14,18 @@ from blackstart.drills.preconditions.problem import Effect
 from blackstart.drills.preconditions.reach import Reach
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, skipped_hosts_note
 from blackstart.drills.safety.guards.undeclared import undeclared_problems
-from blackstart.model.closed import GRANT, is_nas_without_login, node_names_and_address
-from blackstart.model.differences import tolerates
-from blackstart.model.drift_mark import MARK, print_marker_command
-from blackstart.model.facts import Mount, Observed
-from blackstart.model.families import canonical_address
-from blackstart.model.fault_table import kind_of
-from blackstart.model.guest_ids import guest_id_and_tool, missing_agent_hint
-from blackstart.model.impact import Disruption, Impact, impact
-from blackstart.model.maas_health import describe_dead_services
-from blackstart.model.mounting import server_in
-from blackstart.model.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
-from blackstart.model.subjects import mounts_to_probe
+from blackstart.model.faults.drift_mark import MARK, print_marker_command
+from blackstart.model.faults.table import kind_of
+from blackstart.model.hosts.fstab import server_in
+from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
+from blackstart.model.network.maas_health import describe_dead_services
+from blackstart.model.outages.impact import Disruption, Impact, impact
+from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.site.without_ssh import GRANT, is_nas_without_login, node_names_and_address
+from blackstart.model.snapshots.differences import tolerates
+from blackstart.model.snapshots.facts import Mount, Observed
+from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 

@@ -15,13 +15,13 @@ from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
-from blackstart.model.consent_entry import Consent
-from blackstart.model.consent_hint import consent_hint
-from blackstart.model.fault_parameters import BY_NAME, UNITS, Value, is_at_least
-from blackstart.model.quantities import format_duration
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.site_kind import SiteKind
-from blackstart.model.strength import Strength
+from blackstart.model.faults.parameters import BY_NAME, UNITS, Value, is_at_least
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.strength import Strength
+from blackstart.model.site.consent_entry import Consent
+from blackstart.model.site.consent_hint import consent_hint
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.services.choice import missing_consent
 from blackstart.observe.services.collect import read_services
 from blackstart.runtime.invocation import blackstart_command

@@ -8,8 +8,8 @@ from blackstart.drills.faults.base import manual_command
 from blackstart.drills.safety import etc_pve
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
 from blackstart.errors import DriverError
-from blackstart.model.inventory import Backup, Inventory
-from blackstart.model.quantities import format_duration
+from blackstart.model.site.inventory import Backup, Inventory
+from blackstart.model.values.durations import format_duration
 
 CLOCKS_APART_S = 120.0
 """Seconds by which a file may be newer than its host's clock, for coarse file systems."""

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
-from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_ids import Identity, guest_id_and_tool
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.inventory import Guest
-from blackstart.model.placement import declared_node
+from blackstart.model.hypervisors.guest_ids import Identity, guest_id_and_tool
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.site.inventory import Guest
+from blackstart.model.site.placement import declared_node
+from blackstart.model.snapshots.facts import GuestFacts
 
 _BY_HYPERVISOR = ("guest-stop", "containers-lost", "guest-reboot")
 """The faults that a node carries out, and that affect nothing but the guest."""

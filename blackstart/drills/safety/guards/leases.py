@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.drills.safety.guards.base import Request
-from blackstart.model.circumstances import Here
-from blackstart.model.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.hosting import maas_hosts
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.site.hosting import maas_hosts
+from blackstart.model.snapshots.precondition_facts import Here
 from blackstart.observe.collect.dhcp_clients import read_maas_backends
 
 

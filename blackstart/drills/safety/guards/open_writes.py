@@ -11,11 +11,11 @@ from blackstart.drills.faults.nas_clients import affected_mounts
 from blackstart.drills.preconditions.open_writes import MAX_HARD_WAIT_S, Outage, WritesAtRisk
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
 from blackstart.drills.safety.terms import Terms
-from blackstart.model.fault_parameters import PROTOCOLS
-from blackstart.model.fault_table import ShareScope, kind_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.open_writes import ServerQuery, ShareProtocol
-from blackstart.model.stalls import client_stall_s
+from blackstart.model.faults.parameters import PROTOCOLS
+from blackstart.model.faults.stalls import client_stall_s
+from blackstart.model.faults.table import ShareScope, kind_of
+from blackstart.model.hosts.open_writes import ServerQuery, ShareProtocol
+from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
 MAX_LISTED = 8

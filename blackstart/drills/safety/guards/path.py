@@ -11,13 +11,13 @@ from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unr
 from blackstart.drills.safety.guards.leases import refuse_leased_undo
 from blackstart.drivers.switches.base import switch_of
 from blackstart.errors import DriverError
-from blackstart.model.address_map import address_map
-from blackstart.model.census import is_undeclared
-from blackstart.model.circumstances import Here
-from blackstart.model.families import Ip, address_or_none, canonical_address
-from blackstart.model.inventory import Inventory
-from blackstart.model.ssh_access import JumpHost
-from blackstart.model.subjects import behind_jump_hosts, hosts_with_login
+from blackstart.model.network.address_map import address_map
+from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_login
+from blackstart.model.site.census import is_undeclared
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import JumpHost
+from blackstart.model.snapshots.precondition_facts import Here
+from blackstart.model.values.ip_addresses import Ip, address_or_none, canonical_address
 
 
 class OutOfBandProven:

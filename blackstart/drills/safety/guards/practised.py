@@ -12,8 +12,8 @@ from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
 from blackstart.drills.safety.guards.switches import require_proven_switches
 from blackstart.drills.safety.journal import journals, read
 from blackstart.errors import JournalError
-from blackstart.model.strength import STEP, Strength
-from blackstart.model.verdict import Verdict
+from blackstart.model.faults.strength import STEP, Strength
+from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
 NEEDED = 3

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from blackstart.drills.faults.base import SERVICE
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
-from blackstart.model.cluster import View
-from blackstart.model.fault_table import kind_of
-from blackstart.model.service_target import ServiceTarget
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.table import kind_of
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.snapshots.cluster import View
 from blackstart.observe.clusters.kind import REDUNDANCY_GUARD
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.rules import (

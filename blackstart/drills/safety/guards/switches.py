@@ -10,8 +10,8 @@ from blackstart.drills.safety.guards.base import AsksOwner, GuardResult, Pass, R
 from blackstart.drills.safety.journal import Reading, journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
 

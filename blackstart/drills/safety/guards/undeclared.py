@@ -7,11 +7,11 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from blackstart.drills.safety.guards.base import Guard, GuardResult, Request
-from blackstart.model.census import undeclared_keys, with_census_additions
-from blackstart.model.differences import is_tolerated
-from blackstart.model.facts import AVAILABLE, GuestFacts
-from blackstart.model.guest_network import nic_macs
-from blackstart.model.impact import with_observed_placement
+from blackstart.model.hypervisors.guest_network import nic_macs
+from blackstart.model.outages.impact import with_observed_placement
+from blackstart.model.site.census import undeclared_keys, with_census_additions
+from blackstart.model.snapshots.differences import is_tolerated
+from blackstart.model.snapshots.facts import AVAILABLE, GuestFacts
 
 
 @dataclass

@@ -14,9 +14,9 @@ from blackstart.drills.safety.guards.base import (
     unreadable_refusal,
 )
 from blackstart.drills.safety.guards.redundancy import refuse_unless_intact
-from blackstart.model.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.hosting import dhcp_hosts, maas_hosts
-from blackstart.model.ups_status import ups_queries
+from blackstart.model.hosts.ups_status import ups_queries
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
 
 
 class NothingAtWork:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from blackstart.drills.faults.outlets import uses_switches
 from blackstart.drills.safety.guards.base import AsksOwner, GuardResult, Pass, Request
 from blackstart.drills.safety.guards.switches import require_timer_or_person
-from blackstart.model.fault_table import kind_of
+from blackstart.model.faults.table import kind_of
 
 
 class Witnessed:

@@ -12,7 +12,7 @@ from shlex import quote
 from typing import Any
 
 from blackstart.drivers.sections import shell_section
-from blackstart.model.cluster import Cluster, Health, Member
+from blackstart.model.snapshots.cluster import Cluster, Health, Member
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "bond"

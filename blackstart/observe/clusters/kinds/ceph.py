@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.linux.cgroups import GUEST, locate
-from blackstart.model.cluster import (
+from blackstart.model.snapshots.cluster import (
     Blindspot,
     Cluster,
     Defect,

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from blackstart.model.cluster import Blindspot, Cluster, Health, Member
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.redundancy import GROUP, NEVER_DOWN, declared_groups
-from blackstart.model.subjects import host_of_subject
+from blackstart.model.outages.subjects import host_of_subject
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.redundancy import GROUP, NEVER_DOWN, declared_groups
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind
 
 _SERVERS = {"dns": "DNS server", "dhcp": "DHCP server"}

@@ -16,10 +16,10 @@ from functools import cached_property
 from urllib.parse import urlsplit
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.k3s_facts import K3sNode, K3sServer
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.k3s_facts import K3sNode, K3sServer
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.owners import FUNCTIONS, Output
 from blackstart.pace import paced_seconds

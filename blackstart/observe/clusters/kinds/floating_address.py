@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.model.cluster import Blindspot, Cluster, Health, Member, Resource, View
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory, VirtualAddress
-from blackstart.model.virtual_addresses import reported_addresses, strip_prefix_length
+from blackstart.model.site.inventory import Inventory, VirtualAddress
+from blackstart.model.site.virtual_addresses import reported_addresses, strip_prefix_length
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Health, Member, Resource, View
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.owners import FUNCTIONS, Output
 from blackstart.observe.clusters.vrrp import Instance, Log, parse_instances, parse_log

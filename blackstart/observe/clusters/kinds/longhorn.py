@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from blackstart.drivers.kubectl import KUBECONFIGS, find_kubectl
 from blackstart.drivers.sections import ShellFile, builtin_section, shell_section
-from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.rules import join_names
 

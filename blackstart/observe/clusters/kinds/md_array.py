@@ -11,9 +11,9 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.sections import ShellFile, builtin_section
-from blackstart.model.cluster import Cluster, Defect, Health, Member
-from blackstart.model.host_storage import Array
-from blackstart.model.raid_status import SYNOLOGY, read_arrays
+from blackstart.model.hosts.raid_status import SYNOLOGY, read_arrays
+from blackstart.model.hosts.storage import Array
+from blackstart.model.snapshots.cluster import Cluster, Defect, Health, Member
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "md"

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.owners import Output

@@ -13,11 +13,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
-from blackstart.model.facts import ProxmoxClusterFacts, SiteFacts
-from blackstart.model.guest_ids import proxmox_cluster_members
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
+from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member, Resource
+from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "proxmox"

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.cluster import Blindspot, Cluster, Defect, Health, Member
+from blackstart.model.snapshots.cluster import Blindspot, Cluster, Defect, Health, Member
 from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
 from blackstart.observe.clusters.owners import Output

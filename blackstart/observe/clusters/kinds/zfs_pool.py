@@ -12,9 +12,9 @@ from dataclasses import replace
 from shlex import quote
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.model.cluster import Cluster, Defect, Health, Member
-from blackstart.model.host_storage import Pool
-from blackstart.model.raid_status import read_pool
+from blackstart.model.hosts.raid_status import read_pool
+from blackstart.model.hosts.storage import Pool
+from blackstart.model.snapshots.cluster import Cluster, Defect, Health, Member
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 
 NAME = "zfs"

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
-from blackstart.model.host_acts import BootCommand
-from blackstart.model.host_boot import VolatileUse
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import VolatileUse
+from blackstart.model.hosts.boot_commands import BootCommand
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 # --- What a boot uses and creates in the directories that start empty: /run, /tmp, /dev/shm

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import LOGIN_S, ShellFile, shell_section
 from blackstart.linux.systemd import parse_blocks
-from blackstart.model.facts import Mount, Observed
-from blackstart.model.host_storage import MountedFilesystem
-from blackstart.model.mount_answer import mount_probe_command
+from blackstart.model.hosts.mount_probe import mount_probe_command
+from blackstart.model.hosts.storage import MountedFilesystem
+from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.observe.collect.host.mounts import READ_S
 from blackstart.observe.collect.host.state import collect_mounts
 from blackstart.observe.collect.host.subject import Lines

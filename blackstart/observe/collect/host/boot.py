@@ -13,10 +13,10 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Section, SectionOutput, run
 from blackstart.errors import DriverError
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_record
-from blackstart.model.subjects import AT_ONCE, host_batch_count, hosts_with_ssh_login
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_ssh_login
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_record
 from blackstart.observe.collect.host.access import with_access_checks
 from blackstart.observe.collect.host.acts import ACTS
 from blackstart.observe.collect.host.boot_files import BOOT_FILES

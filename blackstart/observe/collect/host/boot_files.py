@@ -16,8 +16,8 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.host_boot_files import BootFile, GrubImage
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.hosts.boot_files import BootFile, GrubImage
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS, read_kernels
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.families import canonical_address
-from blackstart.model.host_boot import AddressBoundService
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import AddressBoundService
+from blackstart.model.values.ip_addresses import canonical_address
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.network import read_loopback
 from blackstart.observe.collect.host.subject import Files, Reader, Subject, derive_fact
 

@@ -16,14 +16,14 @@ from blackstart.drivers.sections import (
     builtin_section,
     only_if_path_exists,
 )
-from blackstart.model.host_by_hand import (
+from blackstart.model.hosts.manual_changes import (
     IscsiSession,
     ManualProcess,
     ManualProcesses,
     Routing,
     UnsavedSetting,
 )
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import not_restored_at_boot
 from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject, derive_fact
 from blackstart.pace import paced_seconds

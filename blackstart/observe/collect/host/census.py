@@ -7,14 +7,14 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import builtin_section, run
-from blackstart.model import mounting
-from blackstart.model.census import FoundMount
-from blackstart.model.host_boot import FstabLine
-from blackstart.model.host_docker import DockerFacts
-from blackstart.model.host_storage import MountedFilesystem
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, propagate_unknown
-from blackstart.model.site_network import HostNetwork
+from blackstart.model.hosts import fstab as mounting
+from blackstart.model.hosts.boot import FstabLine
+from blackstart.model.hosts.docker import DockerFacts
+from blackstart.model.hosts.storage import MountedFilesystem
+from blackstart.model.network.site_network import HostNetwork
+from blackstart.model.site.census import FoundMount
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.docker import ACTIVE, read_engine
 from blackstart.observe.collect.host.files import files_section
 from blackstart.observe.collect.host.mounts import FSTAB, read_fstab, read_mounted

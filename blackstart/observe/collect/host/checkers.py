@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.seal import with_read_only_mounts
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 from blackstart.observe.collect.host.unit_settings import for_each_service

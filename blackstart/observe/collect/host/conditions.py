@@ -16,8 +16,8 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.host_boot import Condition, PasswordPrompt, UserUnit
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import Condition, PasswordPrompt, UserUnit
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 _SH = ShellFile(__file__)

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
-from blackstart.model.host_boot import (
+from blackstart.model.hosts.boot import (
     DeviceWithDriver,
     ModprobeChanges,
 )
-from blackstart.model.located import Line
-from blackstart.model.observed import Observed
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 _SH = ShellFile(__file__)

@@ -23,15 +23,15 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.host_docker import (
+from blackstart.model.hosts.docker import (
     Definition,
     DockerContainer,
     DockerFacts,
     Starter,
     inspect_format,
 )
-from blackstart.model.located import Line
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.subject import Files, Lines, Reader, Subject
 from blackstart.runtime.redaction import mask_output
 

@@ -38,10 +38,10 @@ from blackstart.model.firewall.rules import (
     ruleset_verdicts,
     tables_for,
 )
-from blackstart.model.host_access import SavedFirewall
-from blackstart.model.host_units import Unit
-from blackstart.model.host_unsaved import UnsavedRule
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.access import SavedFirewall
+from blackstart.model.hosts.units import Unit
+from blackstart.model.hosts.unsaved import UnsavedRule
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import (
     HOOKS,
     custom_units_after,

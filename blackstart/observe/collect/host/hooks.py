@@ -15,10 +15,10 @@ from pathlib import PurePosixPath
 from typing import TypeVar
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.host_by_hand import UnsavedSetting
-from blackstart.model.host_network import Nic
-from blackstart.model.host_units import CUSTOM_UNIT_DIRECTORIES, Unit
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.hosts.manual_changes import UnsavedSetting
+from blackstart.model.hosts.network import Nic
+from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, Unit
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.docker import DOCKER
 from blackstart.observe.collect.host.subject import Lines, Reader, derive_fact
 from blackstart.observe.collect.host.units import read_units

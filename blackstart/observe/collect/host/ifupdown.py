@@ -15,8 +15,8 @@ from itertools import takewhile
 from typing import Any
 
 from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no
-from blackstart.model.host_network import GeneratedNetwork, InterfaceConfig
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.network import GeneratedNetwork, InterfaceConfig
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Reader, Rows, Subject
 
 MAIN = "/etc/network/interfaces"

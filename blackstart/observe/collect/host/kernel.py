@@ -19,9 +19,9 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.host_boot import BootLoader, BootPool, Kernels, MenuTimeout
-from blackstart.model.located import Line
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.hosts.boot import BootLoader, BootPool, Kernels, MenuTimeout
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject
 
 PINS = ("/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin")

@@ -17,8 +17,8 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SYSTEMD_MARKER
-from blackstart.model.host_boot import ClusterFile, LastEnd
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import ClusterFile, LastEnd
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.state import OOM, OOM_COUNT, read_count, read_oom
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 _SH = ShellFile(__file__)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.model.host_storage import MountOption
-from blackstart.model.mounting import STRICT_TYPES
+from blackstart.model.hosts.fstab import STRICT_TYPES
+from blackstart.model.hosts.storage import MountOption
 from blackstart.observe.collect.host.subject import Lines
 
 _SH = ShellFile(__file__)

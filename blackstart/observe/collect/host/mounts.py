@@ -11,11 +11,11 @@ from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, ShellFile, builtin_section, shell_section
 from blackstart.linux.mounts import parse_mounts, unescape
-from blackstart.model.host_boot import Bound, Content, CrypttabLine, FstabLine
-from blackstart.model.host_storage import BlockDevice, MountedFilesystem
-from blackstart.model.located import Line
-from blackstart.model.mounting import COMES_AND_GOES
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.hosts.boot import Bound, Content, CrypttabLine, FstabLine
+from blackstart.model.hosts.fstab import COMES_AND_GOES
+from blackstart.model.hosts.storage import BlockDevice, MountedFilesystem
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.mount_options import MOUNT_OPTIONS, read_mount_options
 from blackstart.observe.collect.host.subject import Lines, Reader, Rows, Subject, derive_fact
 from blackstart.pace import paced_seconds

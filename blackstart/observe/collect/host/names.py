@@ -7,9 +7,9 @@ from typing import Any
 
 from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
-from blackstart.model.host_boot import HostsLine
-from blackstart.model.host_network import OwnName
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.boot import HostsLine
+from blackstart.model.hosts.network import OwnName
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject
 
 HOSTS, RESOLVED = "/etc/hosts", "/etc/systemd/resolved.conf"

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.linux import resolvers
-from blackstart.model.site_network import HostNetwork
+from blackstart.model.network.site_network import HostNetwork
 from blackstart.observe.collect.host.subject import Lines
 
 _SH = ShellFile(__file__)

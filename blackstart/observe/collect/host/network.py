@@ -11,10 +11,10 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from blackstart.drivers.sections import builtin_section, program_section
-from blackstart.model.host_network import BridgePortVlans, Nic
-from blackstart.model.host_units import TUNNEL_INTERFACE_KINDS
-from blackstart.model.located import Line
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.network import BridgePortVlans, Nic
+from blackstart.model.hosts.units import TUNNEL_INTERFACE_KINDS
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import HOOKS, boot_statements, brings_interface_up
 from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject, derive_fact
 

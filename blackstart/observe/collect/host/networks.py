@@ -11,10 +11,10 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.host_network import Fate, InterfaceConfig, Nic
-from blackstart.model.host_units import NETWORK_MANAGER_UNIT, NETWORKD_UNIT
-from blackstart.model.observed import Observed
-from blackstart.model.vlans import DEFAULT_VLAN, parse_default_vlan
+from blackstart.model.hosts.network import Fate, InterfaceConfig, Nic
+from blackstart.model.hosts.units import NETWORK_MANAGER_UNIT, NETWORKD_UNIT
+from blackstart.model.network.vlans import DEFAULT_VLAN, parse_default_vlan
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import boot_statements
 from blackstart.observe.collect.host.network import LINK_DIRECTORIES, parse_interfaces
 from blackstart.observe.collect.host.subject import Files, Reader, Rows, Subject

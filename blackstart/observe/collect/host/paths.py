@@ -15,8 +15,8 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
-from blackstart.model.observed import Observed
-from blackstart.model.readiness import HostFiles
+from blackstart.model.snapshots.readiness import HostFiles
+from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(14.0)

@@ -18,8 +18,8 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.host_podman import PodmanContainer
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.podman import PodmanContainer
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 _FIELDS = (

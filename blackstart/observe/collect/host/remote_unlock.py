@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, ShellFile, only_if_path_exists, shell_section
-from blackstart.model.located import Line
-from blackstart.model.observed import Observed
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 _SH = ShellFile(__file__)

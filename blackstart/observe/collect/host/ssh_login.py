@@ -14,8 +14,8 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.host_access import LoginObstacle, SshLogin
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.access import LoginObstacle, SshLogin
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 from blackstart.observe.collect.host.unit_settings import for_each_service
 

@@ -21,9 +21,15 @@ from blackstart.drivers.sections import (
 )
 from blackstart.errors import DriverError
 from blackstart.linux.mounts import unescape
-from blackstart.model.facts import HostFacts, Mount, Observed, unknown_fact, unknown_record
-from blackstart.model.families import canonical_address, family
-from blackstart.model.mount_answer import wait_for_open_command
+from blackstart.model.hosts.mount_probe import wait_for_open_command
+from blackstart.model.snapshots.facts import (
+    HostFacts,
+    Mount,
+    Observed,
+    unknown_fact,
+    unknown_record,
+)
+from blackstart.model.values.ip_addresses import canonical_address, family
 from blackstart.observe.collect.host.mounts import READ_S, for_each_mount_script
 from blackstart.observe.collect.host.subject import Lines, Reader
 from blackstart.pace import paced_seconds

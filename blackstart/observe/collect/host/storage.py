@@ -19,10 +19,10 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux.mounts import unescape
-from blackstart.model.host_storage import EncryptedDataset, Exports, FreeSpace, PoolImport
-from blackstart.model.located import Line
-from blackstart.model.observed import Observed, propagate_unknown
-from blackstart.model.raid_status import read_arrays, read_pool
+from blackstart.model.hosts.raid_status import read_arrays, read_pool
+from blackstart.model.hosts.storage import EncryptedDataset, Exports, FreeSpace, PoolImport
+from blackstart.model.values.located import Line
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.mounts import read_devices
 from blackstart.observe.collect.host.subject import Files, Lines, Reader, Rows, Subject

@@ -16,8 +16,8 @@ from typing import Any, Literal, NoReturn, TypeVar
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import NO_RIGHT, Section, SectionOutput
 from blackstart.errors import Rejected
-from blackstart.model.cause import Cause, needs_root_cause, no_systemd_cause
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.results.cause import Cause, needs_root_cause, no_systemd_cause
+from blackstart.model.values.observed import Observed, propagate_unknown
 
 # --- Parsing the files that the boot script sends, with their names and line numbers
 

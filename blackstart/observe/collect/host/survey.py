@@ -10,8 +10,8 @@ from blackstart.drivers.hypervisors import DRIVERS
 from blackstart.drivers.sections import SectionOutput, builtin_section, run, shell_section
 from blackstart.errors import Rejected
 from blackstart.linux.resolvers import BEHIND_RESOLVED, RESOLV_CONF
-from blackstart.model.families import parse_proc_net_address
-from blackstart.model.host_survey import Daemons, HostSurvey, Kind, Listener
+from blackstart.model.hosts.survey import Daemons, HostSurvey, Kind, Listener
+from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
 from blackstart.observe.collect.host.boot import SECTIONS as OF_BOOTS
 from blackstart.observe.collect.host.docker import ACTIVE, read_engine

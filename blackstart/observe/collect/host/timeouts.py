@@ -11,8 +11,8 @@ from typing import TypeVar
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Section, SectionOutput, run
 from blackstart.errors import DriverError
-from blackstart.model.cause import Cause
-from blackstart.model.observed import Observed
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed
 from blackstart.pace import VARIABLE
 
 T = TypeVar("T")

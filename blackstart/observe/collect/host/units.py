@@ -9,9 +9,9 @@ from typing import Any
 from blackstart.drivers.sections import ShellFile, builtin_section, parse_yes_no, program_section
 from blackstart.linux.mounts import NFS_TYPES
 from blackstart.linux.systemd import listed_units, parse_blocks
-from blackstart.model.host_boot import EmergencyShell
-from blackstart.model.host_units import ALWAYS_THERE, UNIT_FILES, Unit
-from blackstart.model.observed import Observed, propagate_unknown
+from blackstart.model.hosts.boot import EmergencyShell
+from blackstart.model.hosts.units import ALWAYS_THERE, UNIT_FILES, Unit
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.state import FAILED, parse_failed_units
 from blackstart.observe.collect.host.subject import Files, Reader, Subject
 

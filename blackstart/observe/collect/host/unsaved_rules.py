@@ -13,7 +13,7 @@ from typing import Literal
 from blackstart.model.firewall.connections import INTERNET, MOST_SOURCES, Network, named_addresses
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, ruleset_verdicts
-from blackstart.model.host_unsaved import UnsavedRule
+from blackstart.model.hosts.unsaved import UnsavedRule
 from blackstart.observe.collect.host.hooks import Restorers
 from blackstart.observe.hoststate.model import Firewall
 from blackstart.observe.hoststate.subjects.firewall_rules import NAT

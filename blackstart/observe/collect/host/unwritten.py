@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
-from blackstart.model.host_by_hand import SETTINGS, UnsavedSetting
-from blackstart.model.host_unsaved import UnsavedRule
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.manual_changes import SETTINGS, UnsavedSetting
+from blackstart.model.hosts.unsaved import UnsavedRule
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.addresses import ADDRESSES
 from blackstart.observe.collect.host.by_hand import PLACES
 from blackstart.observe.collect.host.hooks import not_restored_at_boot

@@ -7,11 +7,11 @@ from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, only_if_path_exists, shell_section
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
-from blackstart.model.host_boot import (
+from blackstart.model.hosts.boot import (
     DockerApiClient,
     Upgrades,
 )
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 
 _SH = ShellFile(__file__)

@@ -15,9 +15,8 @@ from blackstart.drivers.sections import (
     only_if_path_exists,
     shell_section,
 )
-from blackstart.model.families import without_port
-from blackstart.model.host_boot import MonitoredUps
-from blackstart.model.host_power import (
+from blackstart.model.hosts.boot import MonitoredUps
+from blackstart.model.hosts.power import (
     HOOK_TIMEOUT_S,
     BatteryTimer,
     Defect,
@@ -30,8 +29,9 @@ from blackstart.model.host_power import (
     WatchedUps,
     sleep_seconds,
 )
-from blackstart.model.observed import Observed
-from blackstart.model.versions import is_version_at_least
+from blackstart.model.values.ip_addresses import without_port
+from blackstart.model.values.observed import Observed
+from blackstart.model.values.versions import is_version_at_least
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 from blackstart.observe.collect.host.timeouts import explain_timeout
 from blackstart.observe.collect.host.ups_scripts import (

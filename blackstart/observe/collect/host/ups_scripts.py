@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.host_power import Action, sleep_seconds
+from blackstart.model.hosts.power import Action, sleep_seconds
 
 Command = tuple[str, ...]
 _ENDS = frozenset({";", ";;", "&&", "||", "|", "&"})

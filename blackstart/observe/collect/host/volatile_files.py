@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
-from blackstart.model.host_unsaved import VolatileDirectory
+from blackstart.model.hosts.unsaved import VolatileDirectory
 from blackstart.observe.collect.host.subject import Lines, Subject
 
 

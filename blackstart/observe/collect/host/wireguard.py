@@ -19,9 +19,9 @@ from blackstart.drivers.sections import (
     only_if_installed,
     shell_section,
 )
-from blackstart.model.host_units import Unit
-from blackstart.model.host_unsaved import UnsavedPeer
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.units import Unit
+from blackstart.model.hosts.unsaved import UnsavedPeer
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.hooks import Restorers, custom_units_after, without_restored
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject, derive_fact
 from blackstart.observe.collect.host.units import read_units

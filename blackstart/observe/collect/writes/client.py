@@ -15,7 +15,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.linux import databases
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mountinfo
-from blackstart.model.open_writes import HostWrites, OpenFile, ShareMount
+from blackstart.model.hosts.open_writes import HostWrites, OpenFile, ShareMount
 from blackstart.observe.collect.writes import contents
 from blackstart.observe.collect.writes.addresses import normalise_address
 from blackstart.pace import paced_seconds

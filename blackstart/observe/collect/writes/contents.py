@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from blackstart.linux.databases import has_database_signature, is_database, is_database_file
-from blackstart.model.open_writes import Content
+from blackstart.model.hosts.open_writes import Content
 
 # The kernel truncates the name of a process to 15 characters.
 _HYPERVISORS = re.compile(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import builtin_section, run
 from blackstart.errors import Rejected
-from blackstart.model.open_writes import HostWrites, ServerQuery
+from blackstart.model.hosts.open_writes import HostWrites, ServerQuery
 from blackstart.observe.collect.writes import client, server
 from blackstart.pace import paced
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from blackstart.drivers.sections import NotUnderstood
-from blackstart.model.open_writes import ServedFile
+from blackstart.model.hosts.open_writes import ServedFile
 from blackstart.observe.collect.writes.addresses import normalise_address
 from blackstart.observe.collect.writes.contents import content_by_name
 

@@ -14,8 +14,8 @@ from pathlib import PurePosixPath
 
 from blackstart.drivers.sections import NotUnderstood, Section, ShellFile, shell_section
 from blackstart.linux.mounts import parse_mountinfo, unescape
-from blackstart.model.mount_answer import PORTS
-from blackstart.model.open_writes import (
+from blackstart.model.hosts.mount_probe import PORTS
+from blackstart.model.hosts.open_writes import (
     NfsExport,
     ServedFile,
     ServerQuery,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 DOCUMENT_BYTES = 2048
 _BULK_SEGMENT_BYTES = 500

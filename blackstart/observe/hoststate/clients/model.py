@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 PART = "clients"
 NAMES, RESOLVER, PATH, MTU, SERVER = "names", "resolver", "path", "mtu", "server"

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from blackstart.linux.networks import is_loopback
 from blackstart.linux.resolvers import RESOLVED_STUB
-from blackstart.model.fixes import is_repair
+from blackstart.model.results.fixes import is_repair
 from blackstart.observe.hoststate.agent.client_names import DOCKER_RESOLVER
 from blackstart.observe.hoststate.agent.client_network import LOCAL_NAME, NOT_SENT
 from blackstart.observe.hoststate.agent.client_plan import HOST

@@ -13,7 +13,7 @@ from ipaddress import ip_interface, ip_network
 from shlex import join, quote
 
 from blackstart.linux.networks import ENGINE_BRIDGE, is_loopback
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     COMMENT,
     add_address_stanza_command,
     add_drop_in_command,

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 import shlex
 
-from blackstart.model.circumstances import restart_after_ha_error_command
-from blackstart.model.fixes import is_repair
-from blackstart.model.incus_guests import instance_cli_arguments
+from blackstart.model.hypervisors.incus_guests import instance_cli_arguments
+from blackstart.model.results.fixes import is_repair
+from blackstart.model.snapshots.precondition_facts import restart_after_ha_error_command
 from blackstart.observe.hoststate.guests.model import Guest
 
 _AUTOSTART = {

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from blackstart.model.address_map import Role
-from blackstart.model.observed import Observed
+from blackstart.model.network.address_map import Role
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import Problem, StateChanges
 from blackstart.observe.hoststate.comparison import Rules

@@ -6,7 +6,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 VIRTUAL_MACHINE = "virtual machine "
 CONTAINER = "container "

@@ -11,8 +11,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_shell import GuestRunner
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.observed import Observed, unknown_fact
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.guests.compare import guests_of

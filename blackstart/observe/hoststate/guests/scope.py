@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.census import is_undeclared
-from blackstart.model.guest_ids import find_declared_guest
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import hosts_with_login
+from blackstart.model.hypervisors.guest_ids import find_declared_guest
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.site.census import is_undeclared
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.guests.model import Guest
 
 

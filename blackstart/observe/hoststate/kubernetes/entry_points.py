@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.agent.actions import mark_action
 from blackstart.observe.hoststate.kubernetes.model import ContainerPort, Kubernetes, Pod
 

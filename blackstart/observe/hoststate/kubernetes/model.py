@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from pydantic import Field
 
-from blackstart.model.observed import Record
+from blackstart.model.values.observed import Record
 
 ENGINE = "kubernetes"
 """The engine of a pod's container in a host's state."""

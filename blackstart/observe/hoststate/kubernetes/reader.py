@@ -7,7 +7,7 @@ from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.kubernetes.entry_points import (
     POD_NETWORK,
     EntryPoint,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.kubernetes.model import Kubernetes
 from blackstart.observe.hoststate.model import HostState

@@ -6,10 +6,10 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.model import mounting
-from blackstart.model.hosting import node_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.races import Dependency, Use
+from blackstart.model.hosts import fstab
+from blackstart.model.hosts.races import Dependency, Use
+from blackstart.model.site.hosting import node_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.machines import site_map
@@ -110,5 +110,5 @@ def _remote_uses(state: HostState) -> Iterator[tuple[str, str, int, str]]:
     for dependency in dependencies_of(state):
         if dependency.use is Use.MOUNT:
             mount = (state.mounts.value or {})[dependency.detail]
-            if server := mounting.server_in(mount.source, mount.type):
+            if server := fstab.server_in(mount.source, mount.type):
                 yield dependency.consumer, server, 0, mount.source

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from blackstart.model.host_units import mount_unit
-from blackstart.model.races import NETWORK, Dependency, Use
+from blackstart.model.hosts.races import NETWORK, Dependency, Use
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import HostState, Interface

@@ -14,13 +14,13 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
 from blackstart.linux.systemd import quote_units
-from blackstart.model.fixes import (
+from blackstart.model.hosts.races import NAMES, NETWORK, LostRace, Race
+from blackstart.model.hosts.units import mount_unit
+from blackstart.model.results.fixes import (
     RETRY_SETTINGS,
     add_drop_in_command,
     chain,
 )
-from blackstart.model.host_units import mount_unit
-from blackstart.model.races import NAMES, NETWORK, LostRace, Race
 from blackstart.observe.hoststate.assessment import Assessment, Loss
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.linux.systemd import listed_units, parse_blocks
-from blackstart.model.boot_graph import reachable_parts
-from blackstart.model.races import NAMES, NETWORK
+from blackstart.model.hosts.races import NAMES, NETWORK
+from blackstart.model.outages.boot_graph import reachable_parts
 
 ORDERING = sections.shell_section(
     "ordering",

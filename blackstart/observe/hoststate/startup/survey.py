@@ -8,7 +8,7 @@ from functools import partial
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
-from blackstart.model.subjects import AT_ONCE, host_batch_count
+from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.readers import host_readers

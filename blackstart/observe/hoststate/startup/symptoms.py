@@ -8,8 +8,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.model.host_units import mount_unit
-from blackstart.model.races import NAMES, NETWORK, Use
+from blackstart.model.hosts.races import NAMES, NETWORK, Use
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.behaviour.templates import category_of

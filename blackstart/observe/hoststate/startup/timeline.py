@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.model.races import NAMES, NETWORK
+from blackstart.model.hosts.races import NAMES, NETWORK
 from blackstart.observe.hoststate.model import HostState
 
 _EVENTS = {

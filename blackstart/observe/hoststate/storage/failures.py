@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from blackstart.model.host_units import mount_unit
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import Comparison, display_name
 from blackstart.observe.hoststate.model import Mount

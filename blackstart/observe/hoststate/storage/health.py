@@ -14,7 +14,7 @@ from typing import Any
 
 from blackstart.drivers.sections import ShellFile, shell_section
 from blackstart.linux.mounts import Mount as TableEntry
-from blackstart.model.mounting import DISK
+from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.model import Ext4Errors
 from blackstart.observe.hoststate.subject import Lines, lines_with_tag
 from blackstart.pace import paced_seconds

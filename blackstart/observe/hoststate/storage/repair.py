@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 
 from blackstart.linux.systemd import quote_units
-from blackstart.model.host_units import mount_unit
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import Mount

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from blackstart.model.host_units import mount_unit
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.model import HostState

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from blackstart.model.cluster import Cluster, Health, View
+from blackstart.model.snapshots.cluster import Cluster, Health, View
 from blackstart.observe.clusters.compare import compare_cluster, describe_redundancy
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.rules import Damage

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from blackstart.model.fixes import COMMENT
+from blackstart.model.results.fixes import COMMENT
 from blackstart.observe.hoststate.model import Container, EngineContainer, HostState
 from blackstart.observe.hoststate.subject import as_user
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from blackstart.linux.mounts import is_remote
 from blackstart.linux.systemd import quote_units
-from blackstart.model.fixes import add_drop_in_command, chain
-from blackstart.model.host_units import mount_unit
+from blackstart.model.hosts.units import mount_unit
+from blackstart.model.results.fixes import add_drop_in_command, chain
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
 from blackstart.observe.hoststate.comparison import Comparison, display_name

@@ -20,7 +20,7 @@ from blackstart.model.firewall.connections import (
 )
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, Packet, ruleset_verdicts
-from blackstart.model.fixes import until_next_boot
+from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import Firewall, HostState
 from blackstart.observe.hoststate.subject import Category, Subject

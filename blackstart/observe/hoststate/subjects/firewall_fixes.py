@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 
 from blackstart.model.firewall.nft import TERSE
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     add_drop_in_command,
     append_lines_command,
     until_next_boot,

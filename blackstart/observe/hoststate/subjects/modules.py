@@ -10,7 +10,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
-from blackstart.model.versions import version_series
+from blackstart.model.values.versions import version_series
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import (
     HostState,

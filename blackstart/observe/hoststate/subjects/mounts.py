@@ -8,8 +8,8 @@ from collections.abc import Mapping
 
 from blackstart.drivers.sections import SectionOutput, ShellFile, shell_section
 from blackstart.linux.mounts import is_remote, parse_mountinfo
-from blackstart.model.host_units import mount_unit
-from blackstart.model.mounting import DISK
+from blackstart.model.hosts.fstab import DISK
+from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import Mount

@@ -6,7 +6,7 @@ import posixpath
 import shlex
 from collections.abc import Mapping
 
-from blackstart.model.coverage import count_items
+from blackstart.model.results.coverage import count_items
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import Comparison, display_name
 from blackstart.observe.hoststate.model import NetworkMount

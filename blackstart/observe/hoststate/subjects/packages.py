@@ -6,7 +6,7 @@ from blackstart.drivers.sections import (
     ShellFile,
     shell_section,
 )
-from blackstart.model.versions import version_sort_key
+from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import (

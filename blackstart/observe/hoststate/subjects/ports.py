@@ -11,8 +11,8 @@ from blackstart.drivers.sections import (
     ShellFile,
     shell_section,
 )
-from blackstart.model.families import parse_proc_net_address
-from blackstart.model.versions import version_sort_key
+from blackstart.model.values.ip_addresses import parse_proc_net_address
+from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import (

@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from blackstart.drivers.sections import Section, ShellFile, builtin_section, shell_section
 from blackstart.linux.systemd import quote_units
-from blackstart.model.quantities import format_duration
+from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.comparison import Comparison, display_name
 from blackstart.observe.hoststate.subject import Category, Lines, Output, Subject, Trait
 

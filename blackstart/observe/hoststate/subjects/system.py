@@ -7,7 +7,7 @@ from blackstart.drivers.sections import (
     builtin_section,
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
-from blackstart.model.versions import kernel_key
+from blackstart.model.values.versions import kernel_key
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.model import (
     System,

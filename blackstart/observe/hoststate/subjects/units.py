@@ -14,7 +14,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux.systemd import listed_units, parse_blocks, quote_units
-from blackstart.model.fixes import (
+from blackstart.model.results.fixes import (
     DAEMON_RELOAD_COMMAND,
     append_lines_command,
     chain,

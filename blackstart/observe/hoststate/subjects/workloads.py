@@ -8,7 +8,7 @@ from typing import Any
 
 from blackstart.drivers.kubectl import find_kubectl
 from blackstart.drivers.sections import ShellFile, shell_section
-from blackstart.model.printable import printable
+from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.comparison import Comparison
 from blackstart.observe.hoststate.kubernetes.model import Kubernetes, Node, Pod, Workload

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 
 INVENTORY = "inventory/rack-demo.yaml"
 REBOOT = "scenarios/test_node_reboot.py::test_node_reboot[pve1]"

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from datetime import date
 from types import MappingProxyType
 
-from blackstart.model.finding import CAME_BACK, Finding, Severity
-from blackstart.model.inventory import Acceptance
-from blackstart.model.measurements import mask_measurements
-from blackstart.model.races import RACES
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.races import RACES
+from blackstart.model.results.finding import CAME_BACK, Finding, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Acceptance
+from blackstart.model.values.measurements import mask_measurements
 from blackstart.reports.findings.deficiency import OWNER, UNDECLARED, VERIFY
 
 

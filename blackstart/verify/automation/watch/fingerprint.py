@@ -18,8 +18,8 @@ from pydantic import AwareDatetime
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
-from blackstart.model.observed import Record
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.values.observed import Record
 
 _SCRIPTS = sections.ShellFile(__file__)
 _TIMEOUTS_S = {"kernel": 10, "packages": 30, "files": 60}

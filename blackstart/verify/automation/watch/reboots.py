@@ -12,8 +12,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.errors import Rejected, UsageError
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
+from blackstart.model.site.inventory import Inventory
 from blackstart.verify.verification.memory import HostMemory, memory_file, read_memory
 from blackstart.verify.verification.previous_boot import Boot, read_boot
 

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.model.act import REBOOT, Act
-from blackstart.model.finding import Finding, Severity, is_critical_failure
-from blackstart.model.fixes import (
+from blackstart.model.hosts.races import RACES
+from blackstart.model.outages.impact import scope_of
+from blackstart.model.outages.operation import REBOOT, Act
+from blackstart.model.results.finding import Finding, Severity, is_critical_failure
+from blackstart.model.results.fixes import (
     labelled,
     split_fix,
 )
-from blackstart.model.impact import scope_of
-from blackstart.model.inventory import Inventory
-from blackstart.model.measurements import mask_measurements
-from blackstart.model.printable import printable
-from blackstart.model.races import RACES
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import ObservedBoot
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.measurements import mask_measurements
+from blackstart.model.values.printable import printable
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.verify.automation.message import LINE, TITLE, Message, shorten
 from blackstart.verify.automation.watch.compare import Comparison

@@ -13,9 +13,9 @@ from blackstart.drills.safety.lease import is_drill_running
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.stored import DamagedFile
-from blackstart.model.finding import Finding, decide, is_critical_failure
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict, worst
+from blackstart.model.results.finding import Finding, decide, is_critical_failure
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.runtime.directories import site_path

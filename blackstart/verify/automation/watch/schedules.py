@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.outlook import Obstacle
+from blackstart.model.results.schedule_outlook import Obstacle
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import (

@@ -12,10 +12,10 @@ from pydantic import AwareDatetime, Field, field_validator
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.stored import load_record
-from blackstart.model.finding import Finding
-from blackstart.model.inventory import Notify
-from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Notify
+from blackstart.model.values.observed import Record
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.watch.fingerprint import Fingerprint

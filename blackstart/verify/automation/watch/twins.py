@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 
-from blackstart.model.finding import Severity
-from blackstart.model.inventory import Inventory
-from blackstart.model.races import RACES
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.races import RACES
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.book import Book
 from blackstart.verify.automation.watch.fingerprint import Fingerprint
 from blackstart.verify.automation.watch.state import TwinResult

@@ -15,9 +15,9 @@ import click
 
 from blackstart.drills.safety.lease import is_drill_running
 from blackstart.errors import Unproven
-from blackstart.model.finding import Breaks, Finding, Origin, Severity
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import VerifyResult
 from blackstart.pace import paced
 from blackstart.reports.history.verifications import TWIN_BOOTS
 from blackstart.runtime.invocation import module_command

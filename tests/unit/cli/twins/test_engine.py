@@ -13,7 +13,7 @@ from distributed import Client
 from blackstart.cli import verify_twin
 from blackstart.cli.twins import engine, progress, worker
 from blackstart.cli.verify_twin import TwinOptions, boot_twins
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_host import wait_until
 from tests.support.servers.dask_cluster import Cluster, running

@@ -14,8 +14,8 @@ from blackstart.copies.twin.change.model import Change
 from blackstart.copies.twin.loss import SLOW, UNITS, Loss
 from blackstart.copies.twin.trial import READING, Trial
 from blackstart.errors import Rejected, TimedOut, UsageError
-from blackstart.model.census import Census, FoundGuest, HostCensus
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.census import Census, FoundGuest, HostCensus
 from blackstart.verify.verification import run
 from tests.support.copies.twin_host import wait_until
 from tests.support.verify.scripted_host import finding, scripted_home

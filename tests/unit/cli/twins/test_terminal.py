@@ -16,7 +16,7 @@ COMMAND = """
 import fcntl, sys, termios, time
 from pathlib import Path
 from blackstart.cli.verify_twin import TwinOptions, boot_twins
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.copies.twin.trial import Trial
 from blackstart.ui.progress import showing_progress
 

@@ -16,8 +16,8 @@ from blackstart.copies.rehearsal.model import ArchivedGuest, RehearsalPlan
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.observed import Observed
-from blackstart.model.proxmox_facts import ClusterVotes, ProxmoxFacts
+from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, ProxmoxFacts
+from blackstart.model.values.observed import Observed
 from blackstart.predict.forecast.model import Measured, Occasion, PastDrill, Seen
 from blackstart.predict.upgrades.model import Package, Upgrade
 from blackstart.runtime.shipped import resolve_test_argument

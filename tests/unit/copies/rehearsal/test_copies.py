@@ -15,7 +15,7 @@ from blackstart.copies.rehearsal.steps import (
     failure_log_command,
 )
 from blackstart.copies.rehearsal.undo import DestroyCopy, claim_file_path
-from blackstart.model.steps import PATIENCE_S
+from blackstart.model.faults.steps import PATIENCE_S
 from tests.support.copies.fake_node import BRIDGE, MARK, START, Node
 
 RESTORED = f"""\

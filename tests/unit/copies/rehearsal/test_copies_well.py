@@ -24,9 +24,9 @@ from blackstart.copies.rehearsal.copy_inspection import (
 from blackstart.copies.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
 from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.errors import Rejected
-from blackstart.model.facts import ABSENT
-from blackstart.model.inventory import DhcpServer, Dns, Service
-from blackstart.model.observed import Observed
+from blackstart.model.site.inventory import DhcpServer, Dns, Service
+from blackstart.model.snapshots.facts import ABSENT
+from blackstart.model.values.observed import Observed
 from tests.support.drills.fault_families import copies
 from tests.support.invariants.drill_evidence import good, put, seen
 

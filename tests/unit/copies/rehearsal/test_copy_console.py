@@ -15,7 +15,7 @@ from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor, co
 from blackstart.copies.rehearsal.faults import Rehearsal
 from blackstart.copies.rehearsal.model import ArchivedGuest, RestoreBatch
 from blackstart.drivers.base import CommandResult
-from blackstart.model.stopped_boot import waits_for_login
+from blackstart.model.hosts.stopped_boot import waits_for_login
 from tests.support.drills.fault_families import copies
 from tests.support.hosts.scripted_runner import scripted
 

@@ -9,8 +9,8 @@ from pydantic import ValidationError
 
 from blackstart.copies.rehearsal.file_invariants import files_restored
 from blackstart.copies.rehearsal.file_steps import RestoredFiles
-from blackstart.model.own_restores import OwnRestore
-from blackstart.model.verdict import Judgement
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.custom_restores import OwnRestore
 from tests.support.invariants.drill_evidence import good, lost, seen
 
 DECLARED = OwnRestore(

@@ -17,8 +17,8 @@ from blackstart.copies.rehearsal.planner import (
     plan,
     points_surviving_host_loss,
 )
-from blackstart.model.inventory import Rehearse
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Rehearse
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import lost, seen
 from tests.support.sites.proxmox_site import GIB, cluster, state

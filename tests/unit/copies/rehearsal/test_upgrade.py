@@ -19,7 +19,7 @@ from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.copies.rehearsal.report import Outcome, show_outcomes
 from blackstart.copies.rehearsal.upgrade_model import Trial
 from blackstart.drivers.local import LocalRunner
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import World
 from blackstart.predict.upgrades.installed import Installed, removed_manual_packages
 from blackstart.predict.upgrades.job_log import Log, join_last_lines

@@ -19,7 +19,7 @@ from blackstart.copies.twin.loss import (
     SERVICES,
     UNITS,
 )
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.model import (
     Container,

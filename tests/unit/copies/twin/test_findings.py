@@ -21,7 +21,7 @@ from blackstart.copies.twin.loss import (
     Lack,
     Loss,
 )
-from blackstart.model.finding import Breaks, Severity
+from blackstart.model.results.finding import Breaks, Severity
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.model import Interface, Mount
 from tests.support.common.matchers import Ending

@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.copies.twin import packets, probes, tcp
 from blackstart.copies.twin.network import MAC, Network
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from tests.support.copies import twin_host
 from tests.support.copies.twin_host import ADDRESS, CLIENT, GATEWAY
 from tests.support.copies.twin_states import snapshot

@@ -22,8 +22,8 @@ from blackstart.copies.twin.loss import (
 )
 from blackstart.copies.twin.upgrade.attribution import new_losses
 from blackstart.errors import Unproven
-from blackstart.model.inventory import Acceptance
-from blackstart.model.observed import Observed
+from blackstart.model.site.inventory import Acceptance
+from blackstart.model.values.observed import Observed
 from tests.support.copies.scripted_twin import BROKEN, HEALTHY, ScriptedTwin, checks, run
 from tests.support.copies.server_states import site
 from tests.support.copies.twin_decision import decision

@@ -22,7 +22,7 @@ from blackstart.copies.twin.loss import (
 from blackstart.copies.twin.resources import Resources
 from blackstart.copies.twin.trial import boot_until_confirmed
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from tests.support.copies import twin_host
 from tests.support.copies.twin_decision import decision
 from tests.support.copies.twin_states import SITE

@@ -8,7 +8,7 @@ from blackstart.drills.engine.automounts import AutomountProbes, wait_until_idle
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.time import SystemClock
-from blackstart.model.client_mounts import READ_TABLE
+from blackstart.model.hosts.client_mounts import READ_TABLE
 from blackstart.observe.probes.mount import MountProbe
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.practice.simulation.world import World

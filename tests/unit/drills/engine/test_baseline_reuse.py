@@ -13,7 +13,7 @@ from blackstart.drills.engine.last_reads import FRESH_S, RECENT_S, LastReads, Re
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.loader.inventory import parse
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.offers import OfferListener
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.practice.simulation.world import Lies, World

@@ -16,7 +16,7 @@ from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.safety.journal import read
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.stopped_boot import find_boot_stop_line
+from blackstart.model.hosts.stopped_boot import find_boot_stop_line
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.terminal import Headlines
 from tests.support.sites.power_outage_site import Bench

@@ -8,7 +8,7 @@ from blackstart.drills.engine.host_states import HostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.file_system_errors import CLEAN, errors

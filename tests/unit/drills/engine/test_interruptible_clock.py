@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock, NeverDownCondition
-from blackstart.model.inventory import NeverDown
+from blackstart.model.site.inventory import NeverDown
 from blackstart.practice.simulation.world import Lies, SimulatedClock, World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness

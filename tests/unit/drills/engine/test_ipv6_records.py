@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.drivers import NoNames
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site

@@ -9,9 +9,9 @@ from blackstart.drills.engine import judging
 from blackstart.drills.engine.judging import MOST_TOLD, InvariantEvaluator
 from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drills.invariants.no_oom_kills import no_oom_kills
-from blackstart.model.host_comparison import STEP
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.host_comparison import STEP
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
 from tests.support.states.assessment_cases import BROKEN, WELL, entry

@@ -4,11 +4,11 @@ import pytest
 
 from blackstart.drills.engine.lockouts import lockout_risks
 from blackstart.drills.invariants.came_back import HostRecord, judge_unreadable
-from blackstart.model.host_access import LoginObstacle, SavedFirewall, SshLogin
-from blackstart.model.host_boot import FstabLine, HostBootFacts
-from blackstart.model.host_network import InterfaceConfig, Nic
-from blackstart.model.host_storage import FreeSpace
-from blackstart.model.observed import Observed, unknown_record
+from blackstart.model.hosts.access import LoginObstacle, SavedFirewall, SshLogin
+from blackstart.model.hosts.boot import FstabLine, HostBootFacts
+from blackstart.model.hosts.network import InterfaceConfig, Nic
+from blackstart.model.hosts.storage import FreeSpace
+from blackstart.model.values.observed import Observed, unknown_record
 from tests.support.states.host_states import state
 
 

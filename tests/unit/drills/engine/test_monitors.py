@@ -12,8 +12,8 @@ from blackstart.drills.engine import Drill, DrillFailed
 from blackstart.drills.engine.recover import Recovering
 from blackstart.drills.safety.terms import Terms
 from blackstart.errors import Refusal
-from blackstart.model.monitors import Monitors
-from blackstart.model.service_outages import HostOutages, ServiceOutage
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
+from blackstart.model.site.monitors import Monitors
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill import question_table, track, trend

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 from blackstart.drills.engine.pod_probes import PodProbes, with_probed_times
 from blackstart.drivers.time import SystemClock
-from blackstart.model.samples import Sample, Series
-from blackstart.model.service_outages import HostOutages, ServiceOutage
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.kubernetes_cluster import Cluster
 

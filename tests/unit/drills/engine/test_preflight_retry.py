@@ -11,7 +11,7 @@ from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.invariants import guests_boot
 from blackstart.drills.safety.terms import Terms
 from blackstart.errors import Refusal
-from blackstart.model.facts import Observed, SiteFacts
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
 from tests.support.sites.inventories import small_site

@@ -10,8 +10,8 @@ from blackstart.drills.engine import resolver_probes
 from blackstart.drills.engine.resolver_probes import ResolverProbes, find_resolvers
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.time import SystemClock
-from blackstart.model.observed import unknown_fact
-from blackstart.model.service_outages import HostOutages
+from blackstart.model.outages.service_outages import HostOutages
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.probes.base import NotAsked
 from blackstart.observe.probes.dns import ResolverProbe
 from tests.support.servers.loopback import LOOPBACK, DnsServer

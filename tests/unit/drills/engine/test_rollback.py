@@ -16,7 +16,7 @@ from blackstart.drills.safety.journal import Journal, read
 from blackstart.drills.safety.terms import Note, NoteKind
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError, JournalError, Rejected, TimedOut, Unreachable
-from blackstart.model.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadMan
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness

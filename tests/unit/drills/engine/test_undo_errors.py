@@ -10,8 +10,8 @@ from blackstart.drills.faults.planned_undo import SETTLE_S, PlannedUndo, run_und
 from blackstart.drills.safety.deadman import DeadMen, Renewal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.deadman import FIRED, DeadMan
-from blackstart.model.undo import START_BOUND_S, DropTable, Redeploy, StartGuest, StartUnit
+from blackstart.model.faults.deadman import FIRED, DeadMan
+from blackstart.model.faults.undo import START_BOUND_S, DropTable, Redeploy, StartGuest, StartUnit
 from tests.support.common.matchers import Ending
 
 OK, FAILS = CommandResult(0, "", ""), CommandResult(1, "", "")

@@ -18,8 +18,8 @@ from blackstart.drills.faults.clock import (
     ShiftClock,
     step_clock,
 )
-from blackstart.model.changes import StopUnit
-from blackstart.model.undo import StartUnit
+from blackstart.model.faults.changes import StopUnit
+from blackstart.model.faults.undo import StartUnit
 from tests.support.common.privileges import need_namespaces
 from tests.support.hosts.scripted_runner import scripted
 

@@ -13,9 +13,9 @@ from blackstart.drills.faults.cold_start import ColdStart, cold_start, nodes_sto
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.safety.halt import halt
 from blackstart.drivers.base import PowerState
-from blackstart.model.inventory import Inventory, NeverDown, NfsMount
-from blackstart.model.mount_answer import MountState
-from blackstart.model.out_of_band import Ipmi
+from blackstart.model.hosts.mount_probe import MountState
+from blackstart.model.site.inventory import Inventory, NeverDown, NfsMount
+from blackstart.model.site.out_of_band import Ipmi
 from blackstart.practice.simulation.drivers import SimulatedGuests, SimulatedPower
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World

@@ -10,9 +10,9 @@ import pytest
 
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drills.faults.steps import read_undo
-from blackstart.model.changes import StopGuest
-from blackstart.model.guest_tools import HYPERVISORS
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.changes import StopGuest
+from blackstart.model.faults.undo import StartGuest
+from blackstart.model.hypervisors.guest_tools import HYPERVISORS
 from tests.support.hosts.scripted_runner import scripted
 
 RUNNING_GUESTS = HYPERVISORS["proxmox"].running

@@ -12,8 +12,8 @@ from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts, Observed
+from blackstart.model.snapshots.facts import GuestFacts, Observed
+from blackstart.model.snapshots.precondition_facts import Vitals
 from blackstart.practice.simulation.world import World
 from tests.support.invariants.drill_evidence import lost, seen
 from tests.support.sites.inventories import small_site

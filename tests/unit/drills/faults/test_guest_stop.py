@@ -11,8 +11,8 @@ from blackstart.drills.faults.guest_stop import GuestStop, stop_guest, wipe_comm
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.deadman import FIRED, DeadMan
-from blackstart.model.undo import ENGINE_RUNS, Redeploy, StartGuest
+from blackstart.model.faults.deadman import FIRED, DeadMan
+from blackstart.model.faults.undo import ENGINE_RUNS, Redeploy, StartGuest
 from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 
 from .docker_host import engine

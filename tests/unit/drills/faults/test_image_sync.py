@@ -10,8 +10,8 @@ from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.drills.faults.image_sync import QUIET_S, MaasImageImportFinished, sync_maas_images
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.deadman import DeadMan
-from blackstart.model.undo import StartGuest
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.undo import StartGuest
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import kernel, oom
 from tests.support.hosts.scripted_runner import Rule

@@ -11,8 +11,8 @@ from blackstart.drills.faults.memory_fill import Unmount
 from blackstart.drills.faults.pressed_sync import sync_maas_images_under_memory_pressure
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected
-from blackstart.model.deadman import DeadMan
-from blackstart.model.undo import EndOwnUnit, StartGuest
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.undo import EndOwnUnit, StartGuest
 from tests.support.drills.image_sync import Bench, bench
 from tests.support.hosts.memory_output import MEMINFO
 

@@ -24,7 +24,7 @@ from blackstart.drills.faults.lease_renewal import (
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.facts import GuestFacts, Observed
+from blackstart.model.snapshots.facts import GuestFacts, Observed
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.scripted_runner import Rule, Scripted
 from tests.support.invariants.drill_evidence import lost, seen

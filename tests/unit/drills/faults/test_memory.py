@@ -18,7 +18,7 @@ from blackstart.drills.faults.memory_fill import Unmount
 from blackstart.drills.faults.memory_readings import KILLERS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.undo import EndOwnUnit, StartGuest
+from blackstart.model.faults.undo import EndOwnUnit, StartGuest
 from tests.support.common.privileges import refused
 from tests.support.hosts.memory_output import BOOT, MEMINFO, kernel, oom
 from tests.support.hosts.scripted_runner import Answer, Rule, scripted

@@ -20,9 +20,9 @@ from blackstart.drills.faults.nas import (
 from blackstart.drills.faults.nas_exports import Unexport
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.model.deadman import DeadMan
-from blackstart.model.inventory import Inventory
-from blackstart.model.mount_answer import MountAnswer, MountState
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.hosts.mount_probe import MountAnswer, MountState
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.local_runner import tool
 from tests.support.sites.inventories import small_site

@@ -12,7 +12,7 @@ from blackstart.drills.faults.oom_kill import OomKill, ResetOomScore
 from blackstart.drills.faults.oom_restart import RestartKilled
 from blackstart.drills.faults.registry import changes_of
 from blackstart.errors import Rejected
-from blackstart.model.service_target import ServiceTarget
+from blackstart.model.faults.service_target import ServiceTarget
 from tests.support.hosts.fake_proc import CONTAINER, UPTIME_S, FakeHost
 from tests.support.hosts.scripted_runner import scripted
 

@@ -16,8 +16,8 @@ from blackstart.drills.faults.memory_readings import KILLS
 from blackstart.drills.faults.oom_restart import RestartKilled
 from blackstart.drills.faults.oom_victims import RUNNING, StartKilled, read_workloads, victim_of
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.deadman import DeadMan
-from blackstart.model.undo import Redeploy
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.undo import Redeploy
 from tests.support.hosts.scripted_runner import scripted
 
 PROJECT = Redeploy(

@@ -18,7 +18,7 @@ from blackstart.drills.faults.redeploying import (
 from blackstart.drills.faults.steps import read_undo
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
-from blackstart.model.undo import Redeploy
+from blackstart.model.faults.undo import Redeploy
 from tests.support.hosts.scripted_runner import Rule, scripted
 from tests.support.sites.inventories import small_site
 

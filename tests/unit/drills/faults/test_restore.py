@@ -19,7 +19,7 @@ from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.errors import Rejected
-from blackstart.model.cluster import Cluster, Health, Member, Resource, View
+from blackstart.model.snapshots.cluster import Cluster, Health, Member, Resource, View
 from tests.support.hosts.fake_docker import EngineHost
 from tests.support.hosts.stock_host import Host
 

@@ -11,13 +11,13 @@ from blackstart.drills.faults.daemons import LIST_SNAP_DAEMONS
 from blackstart.drills.faults.service import FAILED_S, restart_service
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.service_units import (
+from blackstart.model.faults.undo import StartUnit
+from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
     DNS_SERVER_UNITS,
     DOCKER_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.undo import StartUnit
 from blackstart.practice.simulation.lines import parse_unit_state_query
 from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 

@@ -11,8 +11,8 @@ from blackstart.drills.faults.service_stop import stop_service
 from blackstart.drills.faults.unit_hold import ReleaseUnit
 from blackstart.drills.faults.units import find_dependent_units
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.service_units import DNS_SERVER_UNITS, MAAS_UNITS
-from blackstart.model.undo import StartUnit
+from blackstart.model.faults.undo import StartUnit
+from blackstart.model.hosts.service_units import DNS_SERVER_UNITS, MAAS_UNITS
 from tests.support.hosts.scripted_runner import Answer, Rule, scripted
 
 PEBBLE, DHCPD, NAMED = MAAS_UNITS[0], "maas-dhcpd.service", DNS_SERVER_UNITS[0]

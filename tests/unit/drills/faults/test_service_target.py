@@ -15,7 +15,7 @@ from blackstart.drills.faults.container_steps import KillContainer, StartContain
 from blackstart.drills.faults.unit_hold import LIST_EDITED_UNITS
 from blackstart.drills.faults.unit_steps import kill_command
 from blackstart.errors import Rejected, ScenarioError
-from blackstart.model.deadman import RUN
+from blackstart.model.faults.deadman import RUN
 from blackstart.practice.simulation.world import World
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.inventories import small_site

@@ -12,8 +12,8 @@ from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.faults.disk import DiskFill
 from blackstart.drills.faults.steps import example_steps, step_classes_by_kind
 from blackstart.drivers.base import Site
-from blackstart.model.deadman import DeadMan
-from blackstart.model.steps import Change, Step, Undo
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.steps import Change, Step, Undo
 from blackstart.practice.simulation.lines import recognise_step
 from tests.support.hosts.scripted_runner import scripted
 

@@ -15,7 +15,7 @@ from blackstart.drills.safety.guards.witness import Witnessed
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.base import PowerState
 from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedPower, simulated_site
 from blackstart.practice.simulation.world import Lies, World
 from blackstart.reports.drill.earlier import measured_stops

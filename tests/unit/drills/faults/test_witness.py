@@ -12,7 +12,7 @@ from blackstart.drills.safety.guards.base import Pass, Request
 from blackstart.drills.safety.guards.witness import Witnessed
 from blackstart.drills.safety.journal import read
 from blackstart.errors import Refusal, Rejected
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedPower
 from blackstart.practice.simulation.failure_modes import Lies
 from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole

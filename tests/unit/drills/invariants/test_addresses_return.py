@@ -8,11 +8,11 @@ import pytest
 
 from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.dhcp_clients import ClientRecord, HostAddresses, LeaseLoss, NicAddress
-from blackstart.model.dhcp_facts import DhcpFacts, Lease
-from blackstart.model.facts import Observed, SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.samples import Sample, Series
+from blackstart.model.network.dhcp_clients import ClientRecord, HostAddresses, LeaseLoss, NicAddress
+from blackstart.model.network.dhcp_facts import DhcpFacts, Lease
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed, SiteFacts
 
 ADDRESS, MAC = "192.0.2.21", "52:54:00:00:00:21"
 INVENTORY = Inventory.model_validate(

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.invariants import addresses_stable
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.addresses_stable import (
     BROKEN,
     CARRIED,

@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.drills.invariants import boot_order_as_predicted
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.boot_schedule import BootPrediction
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.outages.boot_schedule import BootPrediction
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.boot_order_as_predicted import (
     BACK_S,
     ENDED,

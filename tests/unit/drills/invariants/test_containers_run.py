@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.invariants import containers_run
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.containers_run import (
     BROKEN,
     CONTAINERS,

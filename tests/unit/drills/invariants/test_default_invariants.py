@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from blackstart.drills.invariants import default_invariants
-from blackstart.model.inventory import Inventory, VirtualAddress
+from blackstart.model.site.inventory import Inventory, VirtualAddress
 from tests.support.sites.rack_inventory import RACK
 
 ALL = {

@@ -10,11 +10,11 @@ import pytest
 
 from blackstart.drills.invariants import dhcp_answers
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.dhcp_facts import LeaseTrial
-from blackstart.model.differences import compare, describe_uncompared_facts
-from blackstart.model.facts import Observed
-from blackstart.model.subjects import guest_hosting_subject, subjects_of
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.outages.subjects import guest_hosting_subject, subjects_of
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.snapshots.differences import compare, describe_uncompared_facts
+from blackstart.model.snapshots.facts import Observed
 from tests.support.invariants.dhcp_answers import (
     ALONE,
     BROKEN,

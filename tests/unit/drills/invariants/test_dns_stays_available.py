@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.dns_stays_available import dns_stays_available
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.dns_stays_available import HELD, evidence
 from tests.support.invariants.drill_evidence import BEGAN, series, site, with_series
 

@@ -20,10 +20,10 @@ from blackstart.drills.invariants import (
 )
 from blackstart.drills.invariants.findings import Findings, explain_missing_targets
 from blackstart.drills.invariants.host_facts import host_differences
-from blackstart.model.differences import NOTHING
-from blackstart.model.facts import NEIGHBOURS, Mount
-from blackstart.model.samples import Sample
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.samples import Sample
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.differences import NOTHING
+from blackstart.model.snapshots.facts import NEIGHBOURS, Mount
 from tests.support.common.matchers import Ending
 from tests.support.invariants import never_down as never
 from tests.support.invariants import reservations_kept as reserved

@@ -35,10 +35,10 @@ from blackstart.drills.invariants.alert_fires import AlertFires
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.drills.invariants.findings import ForEachDeclared
 from blackstart.drills.invariants.never_down import never_all_down
-from blackstart.model import differences
-from blackstart.model.differences import Reading
-from blackstart.model.facts import SiteFacts
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots import differences
+from blackstart.model.snapshots.differences import Reading
+from blackstart.model.snapshots.facts import SiteFacts
 from tests.support.checks.missing_facts import blinded, lessened
 from tests.support.invariants import addresses_stable as addresses
 from tests.support.invariants import boot_order_as_predicted as order

@@ -3,8 +3,8 @@
 import pytest
 
 from blackstart.drills.invariants.failover import Failover, Service, Sighting, judge_failover
-from blackstart.model.cluster import Health
-from blackstart.model.samples import Sample, Series
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.snapshots.cluster import Health
 from blackstart.observe.clusters.rules import MemberLossOutcome
 from tests.support.states.cluster_views import cluster, keepalived, member, only_cluster
 

@@ -9,9 +9,9 @@ import pytest
 
 from blackstart.drills.invariants import guests_boot
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.differences import compare, unexpected_differences
-from blackstart.model.samples import Sample, Series
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.differences import compare, unexpected_differences
 from tests.support.invariants.drill_evidence import (
     BEGAN,
     ENDED,

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.invariants import hosts_without_guests_boot
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import good, lost, put
 from tests.support.invariants.hosts_return import BROKEN, PLAIN, drill
 

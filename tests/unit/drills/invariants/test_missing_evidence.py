@@ -25,9 +25,9 @@ from blackstart.drills.invariants import (
     services_answer,
 )
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.model.facts import Observed, ProxmoxClusterFacts
-from blackstart.model.samples import Series
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.samples import Series
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.facts import Observed, ProxmoxClusterFacts
 from tests.support.invariants.drill_evidence import (
     MACS,
     MEDIA,

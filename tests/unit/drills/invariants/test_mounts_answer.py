@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drills.invariants import mounts_answer
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import MEDIA as WELL
 from tests.support.invariants.drill_evidence import (
     good,

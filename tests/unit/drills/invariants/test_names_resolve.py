@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.invariants import names_resolve
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import good, lost, put, seen, site
 from tests.support.invariants.names_resolve import BOX, BROKEN, WWW
 

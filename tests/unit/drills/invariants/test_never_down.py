@@ -11,8 +11,8 @@ from blackstart.drills.invariants.never_down import (
     _possible_outages,
     never_all_down,
 )
-from blackstart.model.samples import Sample, Series
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.samples import Sample, Series
+from blackstart.model.results.verdict import Verdict
 from tests.support.invariants.drill_evidence import BEGAN, ENDED, series
 from tests.support.invariants.never_down import MEMBERS, evidence, judged
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.no_oom_kills import no_oom_kills
-from blackstart.model.oom import killed_guest
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.hosts.oom import killed_guest
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.observe.collect.host.state import collect_host_state
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.invariants.drill_evidence import document, good, lost, put, seen, site

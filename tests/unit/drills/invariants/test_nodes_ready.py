@@ -9,9 +9,9 @@ import pytest
 
 from blackstart.drills.invariants import k3s_nodes_ready
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.differences import compare, describe_uncompared_facts
-from blackstart.model.k3s_facts import K3sFacts, K3sNode
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.snapshots.differences import compare, describe_uncompared_facts
+from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode
 from tests.support.invariants.drill_evidence import When, good, lost, seen
 from tests.support.invariants.nodes_ready import (
     BROKEN,

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drills.invariants import nothing_else_changed
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import good, lost, put, seen, site
 from tests.support.invariants.nothing_else_changed import CHANGES, TODAY
 

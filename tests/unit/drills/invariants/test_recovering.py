@@ -15,7 +15,7 @@ from blackstart.drills.invariants.recovering import (
     describe_slowest_recovery,
     measure_recovery,
 )
-from blackstart.model.samples import Sample, Series
+from blackstart.model.outages.samples import Sample, Series
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import good, series, site, with_series
 

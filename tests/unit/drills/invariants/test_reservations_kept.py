@@ -7,8 +7,8 @@ from datetime import date
 import pytest
 
 from blackstart.drills.invariants import addresses_stable, nothing_else_changed, reservations_kept
-from blackstart.model.dhcp_facts import DhcpFacts, HostEntry
-from blackstart.model.differences import compare
+from blackstart.model.network.dhcp_facts import DhcpFacts, HostEntry
+from blackstart.model.snapshots.differences import compare
 from tests.support.invariants.drill_evidence import MACS
 from tests.support.invariants.reservations_kept import (
     CONFIGURED,

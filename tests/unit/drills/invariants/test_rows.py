@@ -9,11 +9,11 @@ from blackstart import addresses_stable, containers_run, guests_boot, names_reso
 from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drills.invariants.rows import explain_nothing_to_judge
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_fact
-from blackstart.model.questions import ROW_INVARIANTS, repeats_comparison
-from blackstart.model.reasons import Reason
-from blackstart.model.verdict import worst
+from blackstart.model.results.questions import ROW_INVARIANTS, repeats_comparison
+from blackstart.model.results.reasons import Reason
+from blackstart.model.results.verdict import worst
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import Container, Ports
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.host_states import LISTENER, address, answer, nginx, state

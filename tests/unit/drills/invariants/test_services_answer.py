@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.invariants import services_answer
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import good, series, site, with_series
 from tests.support.invariants.services_answer import BROKEN, SHOP
 

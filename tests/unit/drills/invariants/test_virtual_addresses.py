@@ -13,8 +13,8 @@ from blackstart.drills.invariants import (
     virtual_addresses_held,
 )
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.verdict import Verdict
-from blackstart.model.virtual_addresses import without_virtual
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.virtual_addresses import without_virtual
 from tests.support.invariants.drill_evidence import ADDRESSES, MACS, good, lost, put, seen, site
 from tests.support.invariants.virtual_addresses import (
     BROKEN,

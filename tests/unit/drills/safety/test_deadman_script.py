@@ -18,9 +18,9 @@ from blackstart.drills.safety import deadman as safety
 from blackstart.drills.safety.deadman import DeadMen, deadman_files
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
-from blackstart.model import deadman as model
-from blackstart.model.deadman import FIRED, DeadMan
-from blackstart.model.undo import EndOwnUnit, Redeploy, StartUnit, Undo
+from blackstart.model.faults import deadman as model
+from blackstart.model.faults.deadman import FIRED, DeadMan
+from blackstart.model.faults.undo import EndOwnUnit, Redeploy, StartUnit, Undo
 
 LEASE_S = 60
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id").read_text().strip()

@@ -12,7 +12,7 @@ import pytest
 from blackstart.drills.safety.guard import GUARDS
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.cluster import Health
+from blackstart.model.snapshots.cluster import Health
 from blackstart.practice.simulation.drivers import SimulatedDeadMen
 from blackstart.practice.simulation.snapshot import unavailable
 from blackstart.practice.simulation.world import World

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.drills.safety import halt
 from blackstart.errors import Unreachable
-from blackstart.model.facts import Observed
+from blackstart.model.snapshots.facts import Observed
 from blackstart.practice.simulation.drivers import SimulatedPower
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.guard_inputs import damaged, refusal, refusals, request_for, unreverted

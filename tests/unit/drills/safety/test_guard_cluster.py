@@ -11,8 +11,8 @@ import pytest
 
 from blackstart import lose_packets, reboot, restart_service, step_clock, stop_service
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.model.circumstances import Capacity, Managed, Memory
-from blackstart.model.proxmox_facts import ClusterVotes, QuorumDevice
+from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, QuorumDevice
+from blackstart.model.snapshots.precondition_facts import Capacity, Managed, Memory
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from blackstart.practice.simulation.world import Lies
 from tests.support.drills.guard_inputs import (

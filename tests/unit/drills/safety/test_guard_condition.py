@@ -11,7 +11,7 @@ import pytest
 from blackstart.drills.safety.guard import Request
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.facts import Mount, Observed
+from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.practice.simulation.drivers import SimulatedDeadMen
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from blackstart.practice.simulation.world import Lies, World

@@ -19,9 +19,12 @@ from blackstart.drills.safety.guards.switches import is_switch_proven
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import CommandResult
-from blackstart.model.cause import Cause
-from blackstart.model.census import Census, FoundGuest, HostCensus
-from blackstart.model.circumstances import (
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.reasons import Reason
+from blackstart.model.site.census import Census, FoundGuest, HostCensus
+from blackstart.model.site.inventory import Consent, Tolerance
+from blackstart.model.snapshots.facts import AVAILABLE, Mount
+from blackstart.model.snapshots.precondition_facts import (
     Capacity,
     Managed,
     Memory,
@@ -29,9 +32,6 @@ from blackstart.model.circumstances import (
     Route,
     StorageHealth,
 )
-from blackstart.model.facts import AVAILABLE, Mount
-from blackstart.model.inventory import Consent, Tolerance
-from blackstart.model.reasons import Reason
 from blackstart.practice.simulation.snapshot import DAY_S, GIB, observed, unavailable
 from tests.support.common.matchers import Ending
 from tests.support.drills.guard_inputs import (

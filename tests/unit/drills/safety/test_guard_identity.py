@@ -11,8 +11,8 @@ import pytest
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.safety.guard import Request, check_waivers
 from blackstart.errors import Refusal, UsageError
-from blackstart.model.facts import Observed
-from blackstart.model.placement import with_placement
+from blackstart.model.site.placement import with_placement
+from blackstart.model.snapshots.facts import Observed
 from blackstart.practice.simulation.world import OTHERS_CARD, Lies, World
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.guard_inputs import answer, refusal, request_for

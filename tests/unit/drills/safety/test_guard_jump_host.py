@@ -8,7 +8,7 @@ from ipaddress import IPv4Network
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.model.circumstances import Route
+from blackstart.model.snapshots.precondition_facts import Route
 from blackstart.observe.collect.jump_hosts import addresses_hosted_on
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests import programs

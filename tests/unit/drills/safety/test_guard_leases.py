@@ -11,14 +11,20 @@ from blackstart.drills.safety.guards.base import Request
 from blackstart.drivers.maas.answers import parse_machines
 from blackstart.drivers.sections import shell_section
 from blackstart.loader.inventory import load
-from blackstart.model.cluster import Health
-from blackstart.model.dhcp_clients import (
+from blackstart.model.network.dhcp_clients import (
     LEASE_CLIENTS,
     HostAddresses,
     NicAddress,
     hosts_losing_leases,
 )
-from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, FailoverState, HostEntry, Lease
+from blackstart.model.network.dhcp_facts import (
+    AddressRange,
+    DhcpFacts,
+    FailoverState,
+    HostEntry,
+    Lease,
+)
+from blackstart.model.snapshots.cluster import Health
 from blackstart.observe.collect.dhcp_clients import READ_MAAS_BACKENDS
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests.support.drills.fault_families import CASES

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from blackstart.drills.safety.guard import Request
-from blackstart.model.facts import Mount, Observed
+from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
 from tests.support.sites.inventories import small_site

@@ -15,8 +15,8 @@ from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.own import custom_fault
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.guard import Request
-from blackstart.model import fault_table
-from blackstart.model.network_changes import changes_network
+from blackstart.model.faults import table
+from blackstart.model.faults.network_changes import changes_network
 from tests.support.drills.fault_families import copies
 from tests.support.drills.guard_inputs import answer, at, refusal, request_for
 from tests.support.guards.refusal_cases import Dead
@@ -28,7 +28,7 @@ OFF = "bridge vlan del dev eno1 vid 100"
 
 @pytest.fixture(autouse=True)
 def _as_before() -> Iterator[None]:
-    with patch.dict(fault_table._own):
+    with patch.dict(table._own):
         yield
 
 

@@ -12,8 +12,8 @@ from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.strength import BlockHolds, tune
 from blackstart.drills.faults.nas import unexport_nas_shares
 from blackstart.drills.safety.guard import Request, run_guards
-from blackstart.model.facts import Observed
-from blackstart.model.open_writes import (
+from blackstart.model.faults.strength import Strength
+from blackstart.model.hosts.open_writes import (
     HostWrites,
     NfsExport,
     ServedFile,
@@ -21,7 +21,7 @@ from blackstart.model.open_writes import (
     ShareMount,
     Traffic,
 )
-from blackstart.model.strength import Strength
+from blackstart.model.snapshots.facts import Observed
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from tests.support.drills.guard_inputs import answer, at, refusal, request_for
 from tests.support.guards.open_writes import (

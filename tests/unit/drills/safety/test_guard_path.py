@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.circumstances import Here, LocalMount, Route
-from blackstart.model.inventory import Inventory
-from blackstart.model.site_network import HostNetwork, SiteNetwork
+from blackstart.model.network.site_network import HostNetwork, SiteNetwork
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.precondition_facts import Here, LocalMount, Route
 from blackstart.practice.simulation.snapshot import unavailable
 from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
 from tests.support.guards.network_path import HERE, LAN, machine, through

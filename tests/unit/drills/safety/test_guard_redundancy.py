@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.faults.base import AFFECTED, SERVICE
-from blackstart.model.consent_entry import Consent
+from blackstart.model.site.consent_entry import Consent
 from tests.support.drills import guard_inputs
 from tests.support.states.cluster_views import owned_by, recorded, redis_data, redis_with, view
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.circumstances import (
+from blackstart.model.snapshots.precondition_facts import (
     NewestFile,
     StorageHealth,
     Store,

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.inventory import Window
+from blackstart.model.site.inventory import Window
 from tests.support.drills.guard_inputs import answer, refusal, request_for
 from tests.support.guards.time_window import MORNING, asked_at, wall
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster, parse_ha_status
-from blackstart.model.proxmox_facts import ClusterVotes
+from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.practice.simulation.world import Lies
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.proxmox_cases import assert_red, counted, site

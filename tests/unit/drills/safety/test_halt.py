@@ -11,8 +11,8 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.safety.halt import halt, halt_reason, resume
 from blackstart.errors import Refusal, UsageError
-from blackstart.model.deadman import DeadMan
-from blackstart.model.undo import Undo
+from blackstart.model.faults.deadman import DeadMan
+from blackstart.model.faults.undo import Undo
 from blackstart.practice.simulation.drivers import SimulatedDeadMen
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site

@@ -16,7 +16,7 @@ from blackstart.drills.safety.open_faults import (
     unregister_closed_drills,
 )
 from blackstart.errors import JournalError
-from blackstart.model.site_kind import SiteKind
+from blackstart.model.site.site_kind import SiteKind
 from tests.support.drills.journals import CLOCK, planned, write
 
 BEGIN = ("drill.begin", {"site": "lab", "inventory": "home.yaml"})

@@ -10,7 +10,7 @@ import pytest
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import CLOSED, PLANNED, open_faults
 from blackstart.errors import JournalError
-from blackstart.model.deadman import DeadMan
+from blackstart.model.faults.deadman import DeadMan
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import SimulatedClock
 

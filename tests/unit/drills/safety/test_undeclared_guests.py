@@ -22,8 +22,8 @@ from blackstart.drills.faults.memory import fill_memory_until_oom
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedProbes, SimulatedRunner
 from blackstart.practice.simulation.snapshot import snapshot
 from blackstart.practice.simulation.world import Lies, World

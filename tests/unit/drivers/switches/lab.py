@@ -12,8 +12,8 @@ from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.terms import Terms
 from blackstart.drivers.power import PreferredPower
-from blackstart.model.inventory import Consent
-from blackstart.model.power_switch import PowerSwitch
+from blackstart.model.site.inventory import Consent
+from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.practice.simulation.drivers import SimulatedPower
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.switches import SimulatedSwitch

@@ -14,7 +14,7 @@ from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import Refusal, Rejected, Unreachable
-from blackstart.model.power_switch import PowerSwitch
+from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.practice.simulation.switches import SimulatedSwitch
 from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving
 from tests.unit.drivers.switches.lab import BY_HAND, FENCE, SHELLY, Lab, switched_inventory

@@ -12,7 +12,7 @@ from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.packet_loss import lose_packets
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.errors import Refusal
-from blackstart.model.circumstances import Route
+from blackstart.model.snapshots.precondition_facts import Route
 from blackstart.practice.simulation.snapshot import observed
 from blackstart.practice.simulation.switches import SimulatedSwitch
 from tests.support.drills.guard_inputs import refusals, request_for

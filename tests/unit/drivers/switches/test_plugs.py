@@ -10,8 +10,8 @@ import pytest
 from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, Unreachable
-from blackstart.model.power_switch import PowerSwitch
-from blackstart.model.reach import State
+from blackstart.model.results.reachability import State
+from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.observe.doctor.rounds import check_power_switch
 from tests.programs import needs
 from tests.support.servers.smart_plugs import (

@@ -12,9 +12,9 @@ from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.switches.factory import create_switch
-from blackstart.model.inventory import Attestation
-from blackstart.model.power_switch import PowerSwitch
-from blackstart.model.reach import State
+from blackstart.model.results.reachability import State
+from blackstart.model.site.inventory import Attestation
+from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.observe.doctor.rounds import check_power_switch
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.proxmox_cases import assert_red, assert_unproven, site

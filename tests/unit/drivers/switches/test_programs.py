@@ -12,7 +12,7 @@ import pytest
 from blackstart.drivers.switches import by_hand, program
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, TimedOut, UsageError
-from blackstart.model.power_switch import PowerSwitch
+from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.runtime.redaction import register_secret
 
 SECRET = ' "quoted" = secret '

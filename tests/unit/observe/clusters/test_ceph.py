@@ -9,8 +9,8 @@ import pytest
 
 from blackstart import reboot
 from blackstart.drivers import sections
-from blackstart.model.cluster import View
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import View
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.ceph import KIND
 from blackstart.observe.clusters.merge import merge

@@ -5,8 +5,8 @@ import subprocess
 import pytest
 
 from blackstart.drivers.sections import ShellFile
-from blackstart.model.cluster import View
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import View
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import floating_address
 from blackstart.observe.clusters.merge import merge

@@ -4,9 +4,9 @@ import pytest
 
 from blackstart.checking import Found, Unproven
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.cluster import View
-from blackstart.model.facts import SiteFacts
-from blackstart.model.observed import Observed
+from blackstart.model.snapshots.cluster import View
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import rulings_for
 from blackstart.observe.clusters.script import cluster_sections, parse_view

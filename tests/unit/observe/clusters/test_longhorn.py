@@ -9,7 +9,7 @@ import pytest
 from blackstart.drills.safety.guards.redundancy import ClustersSurvive
 from blackstart.drivers.kubectl import KUBECONFIGS
 from blackstart.drivers.sections import SectionOutput, build_script, split_output
-from blackstart.model.act import REBOOT
+from blackstart.model.outages.operation import REBOOT
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.longhorn import KIND
 from blackstart.observe.clusters.merge import merge

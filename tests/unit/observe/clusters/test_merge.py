@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.cluster import Health, Member, View
+from blackstart.model.snapshots.cluster import Health, Member, View
 from blackstart.observe.clusters.merge import merge
 from tests.support.states.cluster_views import (
     ADDRESSES,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.cluster import ExclusiveRole, View
+from blackstart.model.snapshots.cluster import ExclusiveRole, View
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.promotion import exclusive_roles, reason_not_to_start
 from tests.support.states.cluster_views import INVENTORY, keepalived, owned_by, recorded, view

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.model.cluster import Health, HostClusters, View
-from blackstart.model.finding import CAME_BACK, Finding, decide
+from blackstart.model.results.finding import CAME_BACK, Finding, decide
+from blackstart.model.snapshots.cluster import Health, HostClusters, View
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds.proxmox import KIND
 from blackstart.observe.clusters.merge import merge

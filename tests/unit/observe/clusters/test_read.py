@@ -8,8 +8,8 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Unreachable
-from blackstart.model.cluster import Health
-from blackstart.model.comparing import Comparing
+from blackstart.model.site.compare_options import Comparing
+from blackstart.model.snapshots.cluster import Health
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import ViewReader
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for

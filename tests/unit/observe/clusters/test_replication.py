@@ -9,8 +9,8 @@ import re
 
 import pytest
 
-from blackstart.model.cluster import HostClusters, View
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.cluster import HostClusters, View
 from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.merge import merge

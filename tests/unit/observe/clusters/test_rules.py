@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.cluster import Blindspot, Defect, Health, StopAnswer
+from blackstart.model.snapshots.cluster import Blindspot, Defect, Health, StopAnswer
 from blackstart.observe.clusters import compare, merge, rules
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for
 from tests.support.states.cluster_views import LEADER, cluster, member

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_docker import Definition
+from blackstart.model.hosts.docker import Definition
 from tests.support.hosts.boot_script import asked
 from tests.support.hosts.local_runner import tool
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_boot import BootLoader
-from blackstart.model.next_kernel import next_kernel
+from blackstart.model.hosts.boot import BootLoader
+from blackstart.model.hosts.next_kernel import next_kernel
 from tests.support.hosts.boot_script import asked
 
 VENDOR = "4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.checks.host_boots import answers, saying, well
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.sections import run
-from blackstart.model.host_docker import DockerFacts, Starter
+from blackstart.model.hosts.docker import DockerFacts, Starter
 from blackstart.observe.collect.host.boot import SECTIONS
 from tests.support.hosts.boot_script import asked, told
 from tests.support.hosts.local_runner import LocalRunner, tool

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_storage import Array, EncryptedDataset, Exports, Pool
-from blackstart.model.raid_status import read_arrays
+from blackstart.model.hosts.raid_status import read_arrays
+from blackstart.model.hosts.storage import Array, EncryptedDataset, Exports, Pool
 from blackstart.observe.collect.host.storage import read_declared_arrays
 from tests.support.hosts.boot_script import asked
 from tests.support.hosts.local_runner import tool

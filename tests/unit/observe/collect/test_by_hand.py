@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_by_hand import IscsiSession, ManualProcess
-from blackstart.model.host_podman import PodmanContainer
+from blackstart.model.hosts.manual_changes import IscsiSession, ManualProcess
+from blackstart.model.hosts.podman import PodmanContainer
 from blackstart.observe.collect.host.by_hand import parse_leftover_programs
 from blackstart.observe.collect.host.network import read_ssh_addresses
 from tests.support.common.files import write

@@ -10,8 +10,8 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut
-from blackstart.model.facts import ABSENT, Container
-from blackstart.model.inventory import ComposeProject
+from blackstart.model.site.inventory import ComposeProject
+from blackstart.model.snapshots.facts import ABSENT, Container
 from blackstart.observe.collect.compose import collect_compose_project
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 

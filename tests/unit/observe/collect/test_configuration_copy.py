@@ -11,9 +11,9 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.inventory import Backup
-from blackstart.model.observed import Observed
-from blackstart.model.readiness import PveConfigBackup
+from blackstart.model.site.inventory import Backup
+from blackstart.model.snapshots.readiness import PveConfigBackup
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.configuration_copy import collect_config_backup, relative_to_etc_pve
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.dhcp_facts import DhcpFacts
+from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.observe.collect import dhcp as module
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
 from tests.support.checks.check_cases import verdict
 from tests.support.checks.host_boots import ask, but, checks, saying
 from tests.support.checks.start_drifts import unlocked, with_ups

@@ -13,7 +13,7 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import TimedOut, Unreachable
-from blackstart.model.mount_answer import MISSING
+from blackstart.model.hosts.mount_probe import MISSING
 from blackstart.observe.collect.host.state import (
     HAS_LINES,
     OOM,

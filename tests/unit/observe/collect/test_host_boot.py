@@ -15,9 +15,9 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, SectionOutput, build_script, run
 from blackstart.errors import TimedOut, Unreachable
-from blackstart.model.host_boot import EmergencyShell, HostBootFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import AT_ONCE
+from blackstart.model.hosts.boot import EmergencyShell, HostBootFacts
+from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host import boot
 from blackstart.observe.collect.host.boot import (
     SECTIONS,

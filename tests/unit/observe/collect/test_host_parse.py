@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.sections import split_output
-from blackstart.model.facts import HostFacts
+from blackstart.model.snapshots.facts import HostFacts
 from blackstart.observe.collect.host.state import (
     STATE,
     HostReading,

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import Rejected, Unreachable
-from blackstart.model.facts import CertificateFacts, Observed, SiteFacts, unknown_record
-from blackstart.model.k3s_facts import K3sNode
+from blackstart.model.snapshots.facts import CertificateFacts, Observed, SiteFacts, unknown_record
+from blackstart.model.snapshots.k3s_facts import K3sNode
 from blackstart.observe.collect import site as site_module
 from blackstart.observe.collect.k3s import collect_k3s
 from tests.support.sites.site_collector import collector

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from blackstart.model.dhcp_facts import LeaseTrial
-from blackstart.model.inventory import DhcpServer
-from blackstart.model.observed import Observed
+from blackstart.model.network.dhcp_facts import LeaseTrial
+from blackstart.model.site.inventory import DhcpServer
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.leases import try_leases
 from tests.support.sites.site_collector import INVENTORY
 

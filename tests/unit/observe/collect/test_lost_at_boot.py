@@ -9,7 +9,7 @@ import struct
 
 import pytest
 
-from blackstart.model.host_storage import MountOption, PoolImport
+from blackstart.model.hosts.storage import MountOption, PoolImport
 from tests.support.checks.host_boots import ask, fstab, well
 from tests.support.common.files import write
 from tests.support.common.privileges import may_mount

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.name_round import query_declared_names, skipped_queries
 from tests.support.servers.fake_dns import NAMES, Clock, Server
 

@@ -24,8 +24,8 @@ from blackstart.drivers.libvirt.needs import Named
 from blackstart.drivers.sections import Section, ShellFile
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
-from blackstart.model.libvirt_guests import LXC, Connection
-from blackstart.model.open_writes import ServerQuery
+from blackstart.model.hosts.open_writes import ServerQuery
+from blackstart.model.hypervisors.libvirt_guests import LXC, Connection
 from blackstart.observe import collect
 from blackstart.observe.collect import (
     configuration_copy,

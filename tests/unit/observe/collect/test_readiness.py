@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, TimedOut
-from blackstart.model.proxmox_facts import unknown_proxmox_facts
+from blackstart.model.hypervisors.proxmox_facts import unknown_proxmox_facts
 from blackstart.observe.collect.host.paths import collect_path_states
 from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner
 from tests.support.sites import proxmox_site as well

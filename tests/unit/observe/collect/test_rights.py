@@ -13,8 +13,8 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import SectionOutput, run
-from blackstart.model.cause import needs_root_cause, no_systemd_cause
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.cause import needs_root_cause, no_systemd_cause
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.checks.host_boots import answers
 from tests.support.hosts.local_runner import LocalRunner

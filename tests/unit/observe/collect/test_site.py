@@ -14,15 +14,15 @@ import pytest
 from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.facts import (
+from blackstart.model.network.maas_facts import MaasFacts
+from blackstart.model.site.inventory import DhcpServer, Maas, NfsMount
+from blackstart.model.snapshots.facts import (
     HostFacts,
     Observed,
     Record,
     SiteFacts,
     unknown_record,
 )
-from blackstart.model.inventory import DhcpServer, Maas, NfsMount
-from blackstart.model.maas_facts import MaasFacts
 from blackstart.observe.collect import site as module
 from tests.support.hosts.local_runner import ScriptedRunner
 from tests.support.sites.site_collector import (

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.linux.resolvers import RESOLV_CONF
-from blackstart.model.host_boot import FstabLine
+from blackstart.model.hosts.boot import FstabLine
 from blackstart.observe.collect.host.ifupdown import MAIN, read_interfaces
 from blackstart.observe.collect.host.mounts import read_crypttab, read_fstab, read_mounted
 from blackstart.observe.collect.host.names import read_hosts, read_resolvers

@@ -22,7 +22,7 @@ from blackstart.drivers.sections import (
     shell_section,
     split_output,
 )
-from blackstart.model.cause import needs_root_cause
+from blackstart.model.results.cause import needs_root_cause
 from blackstart.observe.collect.host import access, boot
 from blackstart.observe.collect.host.files import files_section
 from blackstart.observe.collect.host.subject import Reader, Subject, split_unreadable

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.host_boot import Condition, PasswordPrompt, UserUnit
-from blackstart.model.host_by_hand import SETTINGS, UnsavedSetting
+from blackstart.model.hosts.boot import Condition, PasswordPrompt, UserUnit
+from blackstart.model.hosts.manual_changes import SETTINGS, UnsavedSetting
 from blackstart.observe.collect.host.unwritten import parse_runtime_only_settings
 from tests.support.checks.host_boots import ask, saying
 from tests.support.common.files import write

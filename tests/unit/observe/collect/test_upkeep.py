@@ -18,7 +18,7 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Section, SectionOutput, run, run_section
 from blackstart.errors import Unreachable
-from blackstart.model.circumstances import WorkKind
+from blackstart.model.snapshots.precondition_facts import WorkKind
 from blackstart.observe.collect.upkeep import (
     ABSENT,
     STORAGE,

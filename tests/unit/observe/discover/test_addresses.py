@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.model.guest_address import Known, Unknown, address_of, reserved_by_mac
-from blackstart.model.maas_facts import Reservation, ReservationKind
+from blackstart.model.hypervisors.guest_address import Known, Unknown, address_of, reserved_by_mac
+from blackstart.model.network.maas_facts import Reservation, ReservationKind
 from blackstart.observe.discover.entrance import Entrance, maas_url, parse_proxmox_url
 from tests.support.sites.discovered_guests import CARD, LOST, MAC, SECOND, guest
 

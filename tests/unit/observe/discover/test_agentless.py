@@ -10,8 +10,8 @@ from blackstart.cli import discover as command
 from blackstart.drivers.libvirt.domains import survey_domains
 from blackstart.drivers.names import DnsLookup
 from blackstart.loader.inventory import parse
-from blackstart.model.observed import Observed
-from blackstart.model.survey import NodeSeen, Survey
+from blackstart.model.hypervisors.proxmox_survey import NodeSeen, Survey
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.document import render_hosts_inventory
 from blackstart.observe.discover.hosts import Hosts
 from tests.support.sites.discovered_domains import found, text, virsh

@@ -10,9 +10,9 @@ import pytest
 
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.loader.inventory import parse
-from blackstart.model.host_survey import Domains, DomainSeen
-from blackstart.model.maas_facts import Interface, Link, MaasNode
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.survey import Domains, DomainSeen
+from blackstart.model.network.maas_facts import Interface, Link, MaasNode
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.document import MaasFound, render_maas_inventory
 from blackstart.observe.discover.domains import _unused_guest_name
 from blackstart.observe.discover.hosts import Hosts

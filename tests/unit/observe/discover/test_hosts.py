@@ -15,10 +15,10 @@ from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import parse
-from blackstart.model.host_survey import Listener
-from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.model.maas_facts import Interface, Link, MaasNode
-from blackstart.model.observed import Observed
+from blackstart.model.hosts.survey import Listener
+from blackstart.model.network.maas_facts import Interface, Link, MaasNode
+from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.survey import parse_survey, read_listeners
 from blackstart.observe.discover.compare import render_comparison
 from blackstart.observe.discover.document import (

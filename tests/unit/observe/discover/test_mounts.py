@@ -4,7 +4,7 @@ from pathlib import Path
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.loader.inventory import parse
-from blackstart.model.inventory import SshAccess
+from blackstart.model.site.inventory import SshAccess
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.document import render_hosts_inventory

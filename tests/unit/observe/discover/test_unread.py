@@ -8,8 +8,8 @@ from click.testing import CliRunner
 from blackstart.cli import discover as command
 from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.sections import run, shell_section
-from blackstart.model.incus_guests import NOT_RUNNING
-from blackstart.model.observed import Observed
+from blackstart.model.hypervisors.incus_guests import NOT_RUNNING
+from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.hosts import Hosts
 from tests.support.sites.discovered_domains import KVM, found, virsh
 

@@ -16,10 +16,10 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
 from blackstart.drivers.proxmox.driver import examine_node, examine_token
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
-from blackstart.model.inventory import Inventory
-from blackstart.model.k3s_facts import K3sNode
-from blackstart.model.observed import Observed
-from blackstart.model.reach import Reach, State, verdict_of
+from blackstart.model.results.reachability import Reach, State, verdict_of
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.k3s_facts import K3sNode
+from blackstart.model.values.observed import Observed
 from blackstart.observe.doctor import rounds
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving

@@ -14,8 +14,8 @@ from blackstart.drivers.libvirt import domains
 from blackstart.drivers.sections import shell_section
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege
-from blackstart.model.libvirt_guests import QEMU
-from blackstart.model.reach import Reach, State
+from blackstart.model.hypervisors.libvirt_guests import QEMU
+from blackstart.model.results.reachability import Reach, State
 from blackstart.observe.doctor import rounds
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers import sshd as server

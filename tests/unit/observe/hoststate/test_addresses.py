@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.causes import group_by_cause
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState

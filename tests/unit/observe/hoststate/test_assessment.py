@@ -5,8 +5,8 @@ import re
 import pytest
 
 from blackstart.drills.invariants.came_back import HostRecord, judge_host
-from blackstart.model.comparing import Comparing
-from blackstart.model.observed import unknown_fact
+from blackstart.model.site.compare_options import Comparing
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, assess
 from blackstart.observe.hoststate.changes import Problem

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.baselines import renew_baseline
 from blackstart.observe.hoststate.compare import compare
 from tests.support.states.behaviour_states import APP, connected, holding, host, service

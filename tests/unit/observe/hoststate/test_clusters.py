@@ -2,8 +2,8 @@
 
 import pytest
 
-from blackstart.model.cluster import Defect, Health, Member, View
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.cluster import Defect, Health, Member, View
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.gaps import gaps_of
 from blackstart.observe.hoststate.recovery import Status

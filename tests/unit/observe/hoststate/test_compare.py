@@ -4,8 +4,8 @@ import pytest
 
 from blackstart.drills.invariants.came_back import HostRecord, judge_host
 from blackstart.loader.inventory import parse
-from blackstart.model.observed import unknown_fact
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.agent.web import describe_page
 from blackstart.observe.hoststate.compare import compare, without_variation
 from blackstart.observe.hoststate.logs import messages

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from blackstart.model.fixes import is_repair
+from blackstart.model.results.fixes import is_repair
 from blackstart.observe.hoststate.agent.behaviour_upcoming import _does_nothing
 from blackstart.observe.hoststate.agent.compose import restart_policy_edit
 from blackstart.observe.hoststate.assessment import assess

@@ -5,7 +5,7 @@ from datetime import UTC, date, datetime
 import pytest
 
 from blackstart.drills.invariants.came_back import HostRecord, judge_hosts
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.clients.model import Client, Clients, Lookup, ResolverSettings
 from blackstart.observe.hoststate.dns_losses import dns_losses
 from blackstart.observe.hoststate.machines import site_peers

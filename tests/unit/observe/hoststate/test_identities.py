@@ -5,7 +5,7 @@ import json
 import pytest
 
 from blackstart.drivers.sections import SectionOutput as Printed
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
     Database,

@@ -12,10 +12,10 @@ from blackstart.drills.engine.host_states import HostStates
 from blackstart.drills.invariants.came_back import judge_host
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
-from blackstart.model.cluster import Health, HostClusters, Viewer
-from blackstart.model.inventory import Guest, Inventory
-from blackstart.model.observed import Observed
-from blackstart.model.verdict import worst
+from blackstart.model.results.verdict import worst
+from blackstart.model.site.inventory import Guest, Inventory
+from blackstart.model.snapshots.cluster import Health, HostClusters, Viewer
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.assessment import assess_in_place
 from blackstart.observe.hoststate.model import System, Unit, Units
 from blackstart.observe.hoststate.waiting import LoginLost

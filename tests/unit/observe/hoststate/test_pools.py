@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drivers.sections import SectionOutput
 from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
-from blackstart.model.mounting import DISK
+from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.agent import pools
 from blackstart.observe.hoststate.agent.disks import Disks, is_asleep
 from blackstart.observe.hoststate.compare import compare

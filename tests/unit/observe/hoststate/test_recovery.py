@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.recovery import Done, Policy, Read, Sample, Status, next_step
 
 POLICY = Policy(deadline=300, hold_s=60, settle_s=30)

@@ -11,8 +11,8 @@ from blackstart.copies.twin.change import model as change
 from blackstart.copies.twin.findings import FindingFactory
 from blackstart.copies.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
 from blackstart.drills.invariants.came_back import HostRecord, judge_host
-from blackstart.model.finding import Origin
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Origin
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import assessment, categories
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import Problem

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from blackstart.linux.mounts import parse_mountinfo
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.agent.directories import volume_paths
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import Directory, HostState, Mount

@@ -24,7 +24,7 @@ import json, time
 from itertools import pairwise
 from pathlib import Path
 from blackstart.drivers.time import SystemClock
-from blackstart.model.samples import longest_silence_s, outages
+from blackstart.model.outages.samples import longest_silence_s, outages
 from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.observe.probes.runner import ProbeRunner
 

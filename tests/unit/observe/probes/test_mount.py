@@ -13,7 +13,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
-from blackstart.model.mount_answer import (
+from blackstart.model.hosts.mount_probe import (
     MISSING,
     MountState,
     mount_probe_command,

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.model.inventory import Inventory
-from blackstart.model.subjects import subjects_of
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.probes.dhcp import DhcpProbe
 from blackstart.observe.probes.dns import DnsProbe
 from blackstart.observe.probes.http import HttpProbe

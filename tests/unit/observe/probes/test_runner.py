@@ -12,7 +12,7 @@ import pytest
 from blackstart.drivers.base import ProbeSession
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import ProbeBroken, UsageError
-from blackstart.model.samples import (
+from blackstart.model.outages.samples import (
     coverage,
     gaps,
     healthy_since,

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.samples import longest_silence_s, outages
+from blackstart.model.outages.samples import longest_silence_s, outages
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.observe.probes.tcp import TcpProbe
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.base import SERVICE
-from blackstart.model.consent_entry import Consent
+from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.services.choice import choose
 from blackstart.observe.services.report import describe_choice, describe_undrilled, proposed_units
 from blackstart.plugin.service_ids import id_for_service

@@ -8,7 +8,7 @@ import pytest
 from pydantic import ValidationError
 
 from blackstart import ServiceTarget
-from blackstart.model.consent_entry import Consent
+from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.services.choice import choose, missing_consent
 from blackstart.observe.services.effects import taken_along
 from blackstart.observe.services.report import describe_choice

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import judge_recovery, steady_state_problems
 from blackstart.observe.suites.model import Hosts, Outcome, Result, SuiteRun
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.power_history import (
+from blackstart.model.faults.practice_ups import Course
+from blackstart.model.outages.power_history import (
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.model.practice_ups import Course
 from blackstart.practice.rack import ups
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.ups import Outage, Ups

@@ -15,19 +15,25 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.sections import SectionOutput
-from blackstart.model.circumstances import HighAvailability
-from blackstart.model.facts import HostFacts, Mount, ProxmoxClusterFacts, SiteFacts, unknown_record
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_network import OwnName
-from blackstart.model.host_storage import BlockDevice, MountedFilesystem
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import (
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.network import OwnName
+from blackstart.model.hosts.storage import BlockDevice, MountedFilesystem
+from blackstart.model.hypervisors.proxmox_facts import (
     NodeMemory,
     ProxmoxFacts,
     ProxmoxGuest,
     StorageDefinition,
     Volume,
 )
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import (
+    HostFacts,
+    Mount,
+    ProxmoxClusterFacts,
+    SiteFacts,
+    unknown_record,
+)
+from blackstart.model.snapshots.precondition_facts import HighAvailability
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from blackstart.practice.rack.seed import base, datacenter, hypervisor, volumes
 from blackstart.practice.rack.standins.pve.sections import read_sections

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Unproven
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay import bench
 from blackstart.practice.replay.bench import RackBench, parse_drill_summary, parse_verify_result
 from blackstart.practice.replay.model import DrillOf, Step

@@ -16,8 +16,8 @@ import pytest
 
 from blackstart.errors import Found, Unproven
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.redundancy import declared_guest_clusters
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.redundancy import declared_guest_clusters
 from blackstart.practice.replay.bench import inventory_with_changes
 from blackstart.practice.replay.loading import Case
 from tests.support.checks.check_runner import call, checks_in

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.finding import Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.judging import Outcome, evaluate_replay
 from tests.support.rack import incident_drifts
 from tests.support.rack.incident_drifts import (

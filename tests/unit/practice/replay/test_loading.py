@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.errors import IncidentError, UsageError
 from blackstart.loader.inventory import load as load_inventory
-from blackstart.model.act import parse_act
+from blackstart.model.outages.operation import parse_act
 from blackstart.practice.replay.bench import inventory_with_changes
 from blackstart.practice.replay.loading import Case, load, load_all, select_cases
 from tests.support.checks.check_runner import CHECKS, checks_in

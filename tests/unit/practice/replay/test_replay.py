@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Refusal, Unproven, UsageError
-from blackstart.model.finding import Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay.model import Changes, DrillOf, Step
 from blackstart.practice.replay.records import Drilled, Records, Verified, digest
 from blackstart.practice.replay.run import Replay

@@ -2,8 +2,8 @@
 
 import pytest
 
-from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Breaks, Finding, Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.forecast.blockers import MOUNT_CHECKS, START_CHECKS, blocked_guests
 from blackstart.predict.forecast.collect import calculate_expectation
 from blackstart.predict.forecast.model import Basis

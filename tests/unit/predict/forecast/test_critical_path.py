@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.predict.forecast.critical_path import longest_chain, suggest_speedups
 from blackstart.predict.forecast.model import Occasion
 from blackstart.predict.forecast.predict import forecast

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.model.circumstances import HighAvailability, Managed
+from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
 from blackstart.predict.forecast.collect import calculate_expectation
 from blackstart.predict.forecast.predict import RESTARTED_ELSEWHERE
 from tests.support.sites.graph_sites import seen

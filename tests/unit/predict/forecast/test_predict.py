@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from blackstart.model.act import Act
+from blackstart.model.outages.operation import Act
 from blackstart.predict.forecast.model import (
     Basis,
     Forecast,

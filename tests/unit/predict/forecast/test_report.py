@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.finding import Finding, decide
+from blackstart.model.results.finding import Finding, decide
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.forecast.model import Basis, Forecast, Occasion, Return

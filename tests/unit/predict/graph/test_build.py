@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.boot_graph import BootGraph, Link, LinkKind
-from blackstart.model.host_boot import HostBootFacts, HostsLine
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import unknown_record
-from blackstart.model.proxmox_facts import StorageDefinition
+from blackstart.model.hosts.boot import HostBootFacts, HostsLine
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.outages.boot_graph import BootGraph, Link, LinkKind
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import unknown_record
 from blackstart.predict.graph.builder import HostNames, boot_inputs
 from blackstart.reports.boot_graph.words import title
 from tests.support.sites import graph_sites

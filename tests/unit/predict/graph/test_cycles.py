@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.model.circumstances import HighAvailability, Managed
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.verdict import Verdict
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.precondition_facts import HighAvailability, Managed
 from blackstart.predict.graph.builder import BootInputs
 from blackstart.predict.graph.cycles import (
     BootDependencyCycle,

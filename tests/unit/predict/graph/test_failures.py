@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.redundancy import declared_guest_clusters
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.site.redundancy import declared_guest_clusters
 from blackstart.predict.graph.builder import BootInputs
 from blackstart.predict.graph.failures import (
     Failure,

@@ -3,8 +3,8 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from blackstart.model.races import Race, SurvivedDelays
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.races import Race, SurvivedDelays
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.observed import ObservedServices
 from blackstart.predict.graph.outlook import analyse_boot_graph

@@ -8,7 +8,7 @@ from graphlib import TopologicalSorter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.model.boot_graph import LinkKind
+from blackstart.model.outages.boot_graph import LinkKind
 from blackstart.predict.graph.builder import BootInputs
 from blackstart.predict.graph.cycles import find_boot_dependency_cycles, parts_that_never_start
 from blackstart.predict.graph.outlook import predict_cold_start

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.model.boot_graph import LinkKind
-from blackstart.model.circumstances import HighAvailability
-from blackstart.model.facts import ProxmoxClusterFacts, SiteFacts
-from blackstart.model.host_boot import FstabLine
-from blackstart.model.proxmox_facts import StorageDefinition
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.boot import FstabLine
+from blackstart.model.hypervisors.proxmox_facts import StorageDefinition
+from blackstart.model.outages.boot_graph import LinkKind
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
+from blackstart.model.snapshots.precondition_facts import HighAvailability
 from blackstart.practice.rack.seed import corosync, datacenter, hypervisor
 from blackstart.practice.rack.topology import PVE, Guest
 from blackstart.predict.forecast.model import PastDrill

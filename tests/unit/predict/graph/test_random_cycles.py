@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
 from blackstart.predict.graph.cycles import find_boot_dependency_cycles
 from blackstart.reports.boot_graph.layout import _transitive_reduction
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
-from blackstart.model.boot_schedule import BootPrediction, Expected
+from blackstart.model.outages.boot_graph import BootGraph, BootGraphPartKind, Link, LinkKind, Part
+from blackstart.model.outages.boot_schedule import BootPrediction, Expected
 from blackstart.predict.graph.builder import BootInputs
 from blackstart.predict.graph.outlook import critical_path, predict_cold_start
 from tests.support.sites import graph_sites

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from blackstart.model.cause import Cause
-from blackstart.model.observed import Observed
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Observed
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from tests.support.sites import graph_sites
 

@@ -22,11 +22,11 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import NOT_REACHED, SectionOutput
 from blackstart.errors import Found, Unproven, Unreachable
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.finding import FINDINGS, Finding, decide
-from blackstart.model.observed import Observed
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import FINDINGS, Finding, decide
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.values.observed import Observed
 from blackstart.predict.power.picture import Axis, render_svg_file
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
@@ -305,8 +305,8 @@ def test_html_reports_show_the_power_chart_and_the_shortest_outage_that_leaves_h
 
 ANSWERS = """
 import pytest
-from blackstart.model.readiness import HypervisorAndBmcFacts
-from blackstart.model.facts import SiteFacts
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin import preconditions
 from tests.support.sites.power_sites import DEAD_WINDOW
 

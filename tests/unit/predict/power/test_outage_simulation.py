@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.power_history import (
+from blackstart.model.outages.power_history import (
     Loss,
     Outcome,
     PowerStep,

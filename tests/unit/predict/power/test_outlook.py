@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.model.power_history import (
+from blackstart.model.outages.power_history import (
     describe_power_history,
     mains_failure_event,
     mains_return_event,

@@ -12,14 +12,14 @@ import pytest
 from blackstart.drills.engine import DrillFailed
 from blackstart.drills.faults.power_history import play_power_events
 from blackstart.errors import Rejected, ScenarioError
-from blackstart.model.power_history import (
+from blackstart.model.faults.practice_ups import Course
+from blackstart.model.outages.power_history import (
     Change,
     PowerStep,
     battery_low_event,
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.model.practice_ups import Course
 from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.fault_families import fault_of, site_for

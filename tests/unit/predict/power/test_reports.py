@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.predict.power.forecast import PowerForecast, calculate_power_forecast
 from blackstart.predict.power.setup import build_power_setup
 from tests.support.checks.check_cases import EVERY, verdict

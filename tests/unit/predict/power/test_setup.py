@@ -7,9 +7,9 @@ import os
 
 import pytest
 
-from blackstart.model.cause import needs_root_cause
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import Observed, unknown_record
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.cause import needs_root_cause
+from blackstart.model.values.observed import Observed, unknown_record
 from blackstart.observe.collect.host.ups import read_shutdowns
 from blackstart.predict.power.outlook import calculate_outlook
 from blackstart.predict.power.setup import build_power_setup

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 import pytest
 from rich.console import Console
 
-from blackstart.model.cause import Cause, needs_root_cause
-from blackstart.model.observed import Observed
+from blackstart.model.results.cause import Cause, needs_root_cause
+from blackstart.model.values.observed import Observed
 from blackstart.predict.power import page, report
 from blackstart.predict.power.forecast import PowerForecast
 from blackstart.predict.power.picture import render_svg_file

@@ -4,9 +4,9 @@ from datetime import date, timedelta
 
 import pytest
 
-from blackstart.model.inventory import Acceptance
-from blackstart.model.observed import unknown_fact
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Acceptance
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.predict.upgrades.comparison import comparison_findings
 from tests.support.states.host_states import state

@@ -19,7 +19,7 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.guest_shell import GuestRunner
 from blackstart.errors import Rejected, TimedOut, Unproven
-from blackstart.model.inventory import ComposeProject, Guest, Inventory, Node
+from blackstart.model.site.inventory import ComposeProject, Guest, Inventory, Node
 from blackstart.predict.upgrades import collect_guest as due_upgrade
 from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
 from blackstart.predict.upgrades.downloads import fetch_package

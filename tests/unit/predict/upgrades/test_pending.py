@@ -20,10 +20,10 @@ from click.testing import CliRunner
 from blackstart.cli import look
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import Unreachable
-from blackstart.model.applicability import DUE_CHECKS, apply_not_applicable
-from blackstart.model.finding import FINDINGS
-from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.observed import unknown_record
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.applicability import DUE_CHECKS, apply_not_applicable
+from blackstart.model.results.finding import FINDINGS
+from blackstart.model.values.observed import unknown_record
 from blackstart.predict.upgrades import collect as due
 from blackstart.predict.upgrades.pending import PackageChange, PendingUpgrade, UpgradePlan
 from tests.support.checks import look_upgrades as healthy

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers import sections
-from blackstart.model.finding import Finding, decide
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Finding, decide
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.predict.upgrades import read_rollback as way_back
 from blackstart.predict.upgrades.collect_states import unreadable_host_reading
 from blackstart.predict.upgrades.order import upgrade_order

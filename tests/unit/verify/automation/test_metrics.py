@@ -15,9 +15,9 @@ from ruamel.yaml import YAML
 
 from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Inventory
-from blackstart.model.strength import Strength
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.faults.strength import Strength
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, load_current_findings
 from blackstart.reports.history.record import history

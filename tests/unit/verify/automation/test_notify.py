@@ -15,8 +15,8 @@ from blackstart.cli.drill import print_overdue_findings
 from blackstart.drills.safety.afterwards import TOLD
 from blackstart.drivers import notify
 from blackstart.loader.inventory import load
-from blackstart.model.inventory import Notify
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Notify
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.runtime.redaction import register_secret

@@ -14,7 +14,7 @@ from blackstart.drills.safety.lease import hold_site_lock, lease_directory
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
-from blackstart.model.strength import KEY, STEP
+from blackstart.model.faults.strength import KEY, STEP
 from blackstart.plugin.terms import is_ci_job
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook

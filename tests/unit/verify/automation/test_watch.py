@@ -20,11 +20,11 @@ from blackstart.drills.safety.place import machine_directory
 from blackstart.drivers import mqtt, notify
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.cause import Cause
-from blackstart.model.finding import Breaks, Finding, Severity, decide
-from blackstart.model.outlook import Obstacle, Outlook
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import Breaks, Finding, Severity, decide
+from blackstart.model.results.schedule_outlook import Obstacle, Outlook
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import VerifyResult
 from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.deficiency import UNDECLARED, run_of_verify
 from blackstart.verify.automation import systemd

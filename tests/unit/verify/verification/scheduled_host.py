@@ -23,9 +23,9 @@ from blackstart.drills.invariants.came_back import HostRecord, judge_host
 from blackstart.drills.safety.guards.blockers import NoKnownBlocker
 from blackstart.drills.safety.journal import Journal
 from blackstart.loader.inventory import load, parse
-from blackstart.model import host_comparison
-from blackstart.model.subjects import subjects_of
-from blackstart.model.verdict import Judgement, Verdict, worst
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results import host_comparison
+from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.plugin import known_state
 from blackstart.reports.drill.contents import load_report_contents

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 from blackstart.loader.inventory import load
-from blackstart.model.cluster import Health
+from blackstart.model.snapshots.cluster import Health
 from blackstart.verify.automation import publish
 from tests.support.states.cluster_views import cluster, member
 from tests.support.verify.scripted_host import DRILLS

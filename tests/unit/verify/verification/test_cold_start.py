@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.cli import verify_reboot
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from tests.support.verify.scripted_host import PHOTOS, finding
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from blackstart.model.finding import CAME_BACK, SERVICE_ANSWERS, Severity
-from blackstart.model.observed import unknown_fact
-from blackstart.model.races import ConfirmedRace, Race, RaceTest, SurvivedDelays
+from blackstart.model.hosts.races import ConfirmedRace, Race, RaceTest, SurvivedDelays
+from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Severity
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import Container, Mount
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN
 from blackstart.verify.verification.evidence import MAX_BOOTS, running_items

@@ -4,9 +4,9 @@ import pytest
 
 from blackstart.drivers.sections import NOT_REACHED, SectionOutput
 from blackstart.errors import TimedOut
-from blackstart.model.finding import Severity
-from blackstart.model.observed import unknown_fact
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.observed import unknown_fact
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.verify.scripted_host import finding
 

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.findings.book import findings_file
 from blackstart.reports.findings.deficiency import id_of

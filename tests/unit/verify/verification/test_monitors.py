@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 from ruamel.yaml import YAML
 
-from blackstart.model.monitor_results import INVARIANT, STEP, MonitorResults
-from blackstart.model.verdict import Judgement
+from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitorResults
+from blackstart.model.results.verdict import Judgement
 from blackstart.observe.monitors.reader import MonitorReader
 from tests.support.vendors.monitor_responses import Rule, Stack, Target, declared
 from tests.support.verify.scripted_host import NGINX, finding

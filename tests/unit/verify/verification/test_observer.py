@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from blackstart.model.inventory import Inventory
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, Container, HostState, Ports
 from blackstart.verify.verification.memory import GoodState, NeighbourReboot
 from blackstart.verify.verification.previous_boot import PreviousBoot

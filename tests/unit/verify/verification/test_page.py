@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from blackstart.model.finding import CAME_BACK, Severity
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import CAME_BACK, Severity
+from blackstart.model.results.verdict import Verdict
 from tests.support.reports.page_text import texts
 from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
 

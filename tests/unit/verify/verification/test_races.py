@@ -9,10 +9,10 @@ import pytest
 
 from blackstart.cli.graph import with_recorded_races
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.finding import Severity
-from blackstart.model.races import RACES, ConfirmedRace, Race, RaceTest
-from blackstart.model.verdict import Verdict
+from blackstart.model.hosts.races import RACES, ConfirmedRace, Race, RaceTest
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.verdict import Verdict
 from blackstart.predict.graph.observed import ObservedServices
 from blackstart.reports.findings.book import findings_file, read
 from blackstart.runtime.directories import DRILLS

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import Container
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.verify.automation.watch.reboots import (

@@ -11,8 +11,9 @@ from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.place import machine_directory
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.finding import (
+from blackstart.model.hosts.races import RACES, Race
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.finding import (
     CAME_BACK,
     OPEN_FAULT,
     Breaks,
@@ -21,10 +22,9 @@ from blackstart.model.finding import (
     deduplicate_findings,
     expired_acceptance_findings,
 )
-from blackstart.model.inventory import Acceptance, Inventory
-from blackstart.model.races import RACES, Race
-from blackstart.model.verdict import Verdict
-from blackstart.model.verify_result import VerifyResult
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import VerifyResult
+from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.reports.findings.book import findings_file, read, update_under_lock
 from blackstart.reports.findings.deficiency import NEWLY_HIDDEN, OWNER
 from blackstart.runtime.directories import VERIFIED, site_path

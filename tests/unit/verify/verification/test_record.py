@@ -17,8 +17,8 @@ from blackstart.checking import expect
 from blackstart.checking.accepting import deferring_accepted, omit_accepted_unless_all
 from blackstart.errors import Found, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.finding import SERVICE_ANSWERS
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.finding import SERVICE_ANSWERS
+from blackstart.model.results.verdict import Verdict
 from blackstart.reports.findings.deficiency import id_of
 from blackstart.reports.verify import acceptance_entries
 from blackstart.runtime.directories import DRILLS

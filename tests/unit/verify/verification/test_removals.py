@@ -6,7 +6,7 @@ from datetime import date, datetime
 
 import pytest
 
-from blackstart.model.inventory import Tolerance
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.model import Listener, Ports

@@ -3,8 +3,8 @@
 import pytest
 
 from blackstart.loader.inventory import parse
-from blackstart.model.observed import unknown_fact
-from blackstart.model.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import Rules
 from blackstart.observe.hoststate.guests.model import Guest, Hypervisor

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.model.act import parse_act
-from blackstart.model.cause import Cause
-from blackstart.model.finding import CAME_BACK, Severity
-from blackstart.model.inventory import NotApplicable
-from blackstart.model.verdict import Verdict
+from blackstart.model.outages.operation import parse_act
+from blackstart.model.results.cause import Cause
+from blackstart.model.results.finding import CAME_BACK, Severity
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import NotApplicable
 from blackstart.predict.upgrades.report import GUEST_RUNS
 from blackstart.reports.findings.book import findings_file, read
 from blackstart.reports.verify import explain_finding, lines

@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from blackstart.model.finding import CAME_BACK
+from blackstart.model.results.finding import CAME_BACK
 from tests.support.verify.scripted_host import UNITS
 from tests.unit.verify.verification.scheduled_host import LINKS, Calendar, drilled_home
 

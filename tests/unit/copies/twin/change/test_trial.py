@@ -17,8 +17,8 @@ from blackstart.copies.twin.emulator import OLDEST, Emulator
 from blackstart.copies.twin.loss import NETWORK
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused
 from blackstart.errors import TimedOut, Unproven
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.model import Outcome as SuiteOutcome
 from blackstart.observe.suites.model import Result, SuiteRun
 from tests.support.copies import twin_host

@@ -19,7 +19,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Refusal, Unproven, Unreachable
 from blackstart.loader.inventory import parse
-from blackstart.model.deadman import FIRED
+from blackstart.model.faults.deadman import FIRED
 from blackstart.reports.drill.summary import write_summary
 from tests.support.copies.twin_host import LocalStreams, wait_until
 from tests.unit.copies.twin.frozen.storage import (

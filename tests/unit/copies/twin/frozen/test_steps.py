@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from blackstart.copies.twin.frozen.steps import TakeZfsCheckpoint
 from blackstart.drills.faults.steps import read_undo
-from blackstart.model.deadman import HOME, DeadMan
+from blackstart.model.faults.deadman import HOME, DeadMan
 
 NAME = "blackstart-twin-0123456789ab"
 OURS, THEIRS = "Sat Dec  5 23:00:00 2026", "Sat Dec  5 23:30:00 2026"

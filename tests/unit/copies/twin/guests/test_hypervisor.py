@@ -18,8 +18,8 @@ from blackstart.copies.twin.loss import BOOTS, COMPLETE, GUESTS, RESEMBLES
 from blackstart.drivers import sections
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Unproven
-from blackstart.model.inventory import Acceptance
-from blackstart.model.observed import Observed
+from blackstart.model.site.inventory import Acceptance
+from blackstart.model.values.observed import Observed
 from tests.support.copies.scripted_twin import (
     HEALTHY,
     ScriptedTwin,

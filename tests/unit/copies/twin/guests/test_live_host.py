@@ -11,7 +11,7 @@ from blackstart.copies.twin.guests import answers, images, survey
 from blackstart.copies.twin.guests.answers import Presence
 from blackstart.drivers import sections
 from blackstart.drivers.sections import SectionOutput, ShellFile
-from blackstart.model.comparing import Comparing
+from blackstart.model.site.compare_options import Comparing
 from tests.support.common.shell_parser import commands
 from tests.unit.copies.twin.guests.definitions import MAC, libvirt_vm
 

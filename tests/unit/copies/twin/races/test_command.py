@@ -12,7 +12,7 @@ from blackstart.copies.twin.loss import RESEMBLES, Lack, Loss
 from blackstart.copies.twin.races.search import Search
 from blackstart.copies.twin.races.trial import RaceTrial
 from blackstart.copies.twin.trial import Trial
-from blackstart.model.races import RaceTest
+from blackstart.model.hosts.races import RaceTest
 from tests.support.copies import boot_race_model
 from tests.support.copies.boot_race_model import APP, REDIS
 from tests.support.verify.scripted_host import scripted_home

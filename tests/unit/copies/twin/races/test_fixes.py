@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.copies.twin.races.fixes import UNITS, propose_fixes
 from blackstart.copies.twin.races.model import Failure, Kind, Provider
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.copies.boot_race_model import APP, DISK, DNS, REDIS, VPN, home
 

@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.copies.twin.races.holds import SH, Journal
 from blackstart.errors import Unproven
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.startup.timeline import Attempt, Timeline
 from tests.support.copies.boot_race_model import APP, REDIS, home
 from tests.support.copies.twin_host import wait_until

@@ -8,7 +8,7 @@ import pytest
 from blackstart.copies.twin.races import report
 from blackstart.copies.twin.races.model import Failure
 from blackstart.copies.twin.races.search import Search
-from blackstart.model.races import NETWORK, RaceTest
+from blackstart.model.hosts.races import NETWORK, RaceTest
 from blackstart.observe.hoststate.startup.timeline import Attempt, Timeline
 from tests.support.copies.boot_race_model import (
     APP,

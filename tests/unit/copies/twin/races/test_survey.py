@@ -8,7 +8,7 @@ import pytest
 from blackstart.copies.twin.races.model import Kind, Round
 from blackstart.copies.twin.races.observe import Control, consumer_of
 from blackstart.copies.twin.races.survey import SH, Survey
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.behaviour.model import Behaviour, Connection, Listening, Service
 from blackstart.observe.hoststate.model import Container, Interface, Listener, Mount, Unit
 from blackstart.observe.hoststate.startup.ordering import Ordering

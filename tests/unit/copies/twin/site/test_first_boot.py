@@ -15,8 +15,8 @@ from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 from blackstart.loader.inventory import parse
-from blackstart.model.inventory import Acceptance
-from blackstart.model.observed import Observed
+from blackstart.model.site.inventory import Acceptance
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import Container
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.plugin import twin_session

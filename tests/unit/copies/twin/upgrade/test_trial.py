@@ -30,8 +30,8 @@ from blackstart.copies.twin.upgrade import trial as module
 from blackstart.copies.twin.upgrade.install import Installation
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import DriverError, Unproven, UsageError
-from blackstart.model.inventory import Inventory
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import System
 from blackstart.predict.upgrades.job_log import Log
 from blackstart.predict.upgrades.model import Package, Upgrade

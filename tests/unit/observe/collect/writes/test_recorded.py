@@ -16,9 +16,9 @@ import pytest
 from blackstart.drills.preconditions.open_writes import Outage, WritesAtRisk
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
-from blackstart.model.fault_table import ShareScope
-from blackstart.model.inventory import NfsMount
-from blackstart.model.open_writes import ServerQuery, ShareProtocol
+from blackstart.model.faults.table import ShareScope
+from blackstart.model.hosts.open_writes import ServerQuery, ShareProtocol
+from blackstart.model.site.inventory import NfsMount
 from blackstart.observe.collect.writes.host import read_open_writes
 from blackstart.observe.collect.writes.samba import parse_smbstatus
 from tests.support.sites.inventories import small_site

@@ -4,7 +4,7 @@ from datetime import date
 
 import pytest
 
-from blackstart.model.inventory import Tolerance
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.behaviour.peers import observed_peers

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.model.fixes import is_repair
-from blackstart.model.inventory import Tolerance
+from blackstart.model.results.fixes import is_repair
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.agent import client_network
 from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
 from blackstart.observe.hoststate.agent.disks import Disks

@@ -2,8 +2,8 @@
 
 import pytest
 
-from blackstart.model.comparing import Comparing
-from blackstart.model.fixes import is_repair
+from blackstart.model.results.fixes import is_repair
+from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.read import StateReader

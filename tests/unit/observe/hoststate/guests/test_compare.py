@@ -10,8 +10,8 @@ import pytest
 from blackstart.drills.engine.undeclared import compared_guests
 from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
-from blackstart.model.inventory import Tolerance
-from blackstart.model.observed import Observed, unknown_fact
+from blackstart.model.site.inventory import Tolerance
+from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.compare import Rules, compare
 from blackstart.observe.hoststate.guests.commands import run_inside

@@ -10,8 +10,8 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.loader.inventory import parse
-from blackstart.model.guest_findings import reconcile_guest_findings
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.guest_findings import reconcile_guest_findings
+from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.compare import compare

@@ -3,7 +3,7 @@
 from datetime import date
 
 from blackstart.drills.invariants.came_back import HostRecord, judge_hosts
-from blackstart.model.verdict import Verdict
+from blackstart.model.results.verdict import Verdict
 from blackstart.verify.verification.neighbours import without_repeated_losses
 from blackstart.verify.verification.observation import HostObservation, came_back_finding
 from tests.support.invariants.drill_evidence import site

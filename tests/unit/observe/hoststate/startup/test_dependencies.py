@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.engine.clients import describe_clients
 from blackstart.errors import Unreachable
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.model import Mount
 from blackstart.observe.hoststate.startup.clients import clients_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.races import NETWORK
+from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.startup.lost_races import Boot, read_lost_races, with_lost_races
 from blackstart.observe.hoststate.startup.timeline import parse_timeline

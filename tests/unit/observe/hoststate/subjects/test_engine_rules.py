@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.model.fixes import until_next_boot
+from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (

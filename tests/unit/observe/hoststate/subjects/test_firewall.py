@@ -5,7 +5,7 @@ import json
 import pytest
 
 from blackstart.model.firewall.nft import TERSE
-from blackstart.model.fixes import until_next_boot
+from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.model import Firewall, Interface, Listener, Ports
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from blackstart.observe.hoststate.subjects.firewall_rules import MOST_ELEMENTS, parse_firewall

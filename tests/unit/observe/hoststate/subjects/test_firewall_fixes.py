@@ -5,8 +5,8 @@ from datetime import date
 
 import pytest
 
-from blackstart.model.fixes import is_repair
-from blackstart.model.inventory import Tolerance
+from blackstart.model.results.fixes import is_repair
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import Exchange, Firewall, Interface, Ports, ServiceReply
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE

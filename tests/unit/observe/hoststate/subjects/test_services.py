@@ -1,7 +1,7 @@
 """What daemons hold at run time, what a shutdown killed, and the owner's own subjects."""
 
 from blackstart.drivers.sections import SectionOutput, run_section
-from blackstart.model.observed import Observed
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import DaemonItem, DatabaseServer, Directory, HostState
 from blackstart.observe.hoststate.subject import Output

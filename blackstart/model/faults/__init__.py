@@ -1,0 +1,1 @@
+"""Faults as data: their parameters, their changes to a host, and their undo actions."""

@@ -1,0 +1,123 @@
+"""Changes to a host that several faults share; the others are defined next to their fault."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Literal
+
+from pydantic import Field
+
+from blackstart.model.faults.network_changes import changes_network, is_network_unit
+from blackstart.model.faults.steps import Change, Undo
+from blackstart.model.faults.undo import (
+    StartGuest,
+    StartUnit,
+    UndoOwn,
+    Unit,
+    unit_argument,
+)
+from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.site.sections import Mac, ShellLine
+
+
+class StopUnit(Change):
+    """Stop an active systemd unit."""
+
+    kind: Literal["stop-unit"] = "stop-unit"
+    unit: Unit
+
+    def cuts_network(self) -> bool:
+        return is_network_unit(self.unit)
+
+    def possible(self) -> str:
+        """Return a shell test that succeeds if the unit is active."""
+        return f"systemctl is-active --quiet {unit_argument(self.unit)}"
+
+    def command(self) -> str:
+        return f"systemctl stop {unit_argument(self.unit)}"
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (StartUnit(unit=self.unit),)
+
+
+class RestartUnit(Change):
+    """Restart an active systemd unit; the undo starts it if it stays down."""
+
+    kind: Literal["restart-unit"] = "restart-unit"
+    unit: Unit
+
+    def cuts_network(self) -> bool:
+        return is_network_unit(self.unit)
+
+    def possible(self) -> str:
+        """Return a shell test that succeeds if the unit is active."""
+        return f"systemctl is-active --quiet {unit_argument(self.unit)}"
+
+    def command(self) -> str:
+        """Return the restart command. It does not block, so that a slow start is measured."""
+        return f"systemctl restart --no-block {unit_argument(self.unit)}"
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (StartUnit(unit=self.unit),)
+
+
+class StopGuest(Change):
+    """Force a running guest off, like a power cut. The fields are as in ``StartGuest``."""
+
+    kind: Literal["stop-guest"] = "stop-guest"
+    vmid: GuestId
+    tool: Tool
+    mac: Mac | None = None
+
+    def cuts_network(self) -> bool:
+        return False
+
+    def possible(self) -> str:
+        """Return a shell test that succeeds if the guest is running."""
+        tool = TOOLS[self.tool]
+        return tool.only_with(self.mac, self.vmid, tool.runs(self.vmid))
+
+    def command(self) -> str:
+        tool = TOOLS[self.tool]
+        return tool.only_with(self.mac, self.vmid, tool.stop.format(id=self.vmid))
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (StartGuest(vmid=self.vmid, tool=self.tool, mac=self.mac),)
+
+
+class RunOwn(Change):
+    """Run the shell command that injects a custom fault.
+
+    ``network`` is set if the fault's author declares that it cuts the network.
+    """
+
+    kind: Literal["run-own"] = "run-own"
+    line: ShellLine
+    possible_if: ShellLine
+    active_if: ShellLine
+    back: ShellLine
+    back_proven_by: ShellLine
+    network: bool = Field(default=False, exclude_if=lambda declared: not declared)
+
+    def cuts_network(self) -> bool:
+        return self.network or changes_network(self.line) or changes_network(self.back)
+
+    def possible(self) -> str:
+        """Return the custom fault's precondition ``possible_if``, wrapped in its own shell."""
+        return f"sh -c {shlex.quote(self.possible_if)}"
+
+    def command(self) -> str:
+        """Return the command that injects the fault, wrapped in its own shell."""
+        return f"sh -c {shlex.quote(self.line)}"
+
+    def active(self) -> str:
+        """Return a shell test that succeeds once the fault has taken effect."""
+        return f"sh -c {shlex.quote(self.active_if)}"
+
+    def undo(self) -> tuple[Undo, ...]:
+        return (UndoOwn(line=self.back, proven_by=self.back_proven_by),)
+
+
+def undo_of(changes: tuple[Change, ...]) -> tuple[Undo, ...]:
+    """Return the undo actions of all changes, in reverse order."""
+    return tuple(action for change in reversed(changes) for action in change.undo())

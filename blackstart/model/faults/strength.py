@@ -1,0 +1,113 @@
+"""The strength of a drill's fault: the values of its parameters, and what they do not prove."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from pydantic import BaseModel, ConfigDict
+
+from blackstart.model.faults.parameters import BY_NAME, DURATION, Value, is_at_least, number
+
+STEP = "fault.strength"
+"""The journal entry that holds a ``Strength``."""
+KEY = "strength"
+"""The key of the strength in ``FaultPlan.parameters``."""
+MARGIN_S = 15.0
+"""The least time by which a default duration exceeds a timeout or a measured reboot."""
+
+
+def duration_beyond(seconds: float) -> float:
+    """Return a duration that exceeds ``seconds``, in whole minutes so that it rarely changes."""
+    return min(60.0 * math.ceil((seconds + MARGIN_S) / 60), DURATION.maximum)
+
+
+@dataclass(frozen=True, slots=True)
+class Requirement:
+    """The value that a parameter needs for a drill to test one aspect of the real event.
+
+    ``tests`` names that aspect, as it is shown after the label "untested". The requirement applies
+    only if the parameters in ``only_with`` have at least those values.
+    """
+
+    parameter: str
+    value: Value
+    tests: str
+    only_with: Mapping[str, Value] = field(default_factory=dict)
+
+    def applies_to(self, values: Mapping[str, Value]) -> bool:
+        """Return whether the requirement applies to a fault with these other values."""
+        given = self.only_with.keys() & values.keys()
+        return all(is_at_least(values[name], self.only_with[name]) for name in given)
+
+
+@dataclass(frozen=True, slots=True)
+class RealEvent:
+    """What a drill needs in order to be as hard as the event that it stands for.
+
+    ``context`` is a measured fact that explains a loss, such as "nas takes 95s to reboot".
+    ``servers`` are the file servers whose reboot the fault stands for.
+    ``duration_s`` is the scenario's own duration, if that depends on the site. Unlike a
+    requirement, it needs no ``max_duration`` in the consent.
+    ``untested`` are aspects that the fault leaves out at any strength.
+    """
+
+    requirements: tuple[Requirement, ...] = ()
+    context: str = ""
+    servers: tuple[str, ...] = ()
+    duration_s: float = 0.0
+    untested: tuple[str, ...] = ()
+
+
+class Strength(BaseModel):
+    """The parameters with which a fault was planned.
+
+    Attributes:
+        values: The value of each parameter, in seconds or percent, or as names.
+        defaults: The values that the scenario has under a consent without limits or extensions.
+            A drill that recorded no strength ran with these.
+        untested: The aspects of the real event for which the values are too weak.
+        context: See ``RealEvent``.
+        open_ended: The scenario decides while it runs how long the fault lasts.
+    """
+
+    model_config = ConfigDict(frozen=True)
+
+    values: dict[str, Value] = {}
+    defaults: dict[str, Value] = {}
+    untested: tuple[str, ...] = ()
+    context: str = ""
+    open_ended: bool = False
+
+    @property
+    def duration_s(self) -> float:
+        """The planned duration, or 0 if there is none."""
+        return number(self.values.get(DURATION.name, 0.0))
+
+    def covers(self, other: Strength) -> bool:
+        """Return whether a pass at this strength also speaks for ``other``, in the same drill."""
+        own, others = other.defaults | self.values, self.defaults | other.values
+        return all(is_at_least(own.get(name), value) for name, value in others.items())
+
+    def matches(self, other: Strength) -> bool:
+        """Return whether two runs of the same drill were equally strong."""
+        return self.covers(other) and other.covers(self)
+
+    def formatted(self) -> dict[str, str]:
+        """Return each value as ``--set`` takes it, without parameters of other versions."""
+        known = {name: value for name, value in self.values.items() if name in BY_NAME}
+        return {name: BY_NAME[name].format(value) for name, value in known.items()}
+
+    def describe(self) -> str:
+        """Return the values for display, such as ``duration=5m protocols=nfs,smb``."""
+        return " ".join(f"{name}={text}" for name, text in self.formatted().items())
+
+    def options(self) -> list[str]:
+        """Return the command line options that repeat a drill at this strength."""
+        return [
+            word
+            for name, text in self.formatted().items()
+            if self.values[name] != self.defaults.get(name)
+            for word in ("--set", f"{name}={text}")
+        ]

@@ -1,0 +1,298 @@
+"""The table of faults: what each applies to, and its effects on the rest of the site.
+
+Guards, judgements and the inventory look up this table and never compare fault names. A new fault
+needs a module and a row here. A custom fault registers its own row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Annotated, Literal
+
+from pydantic import AfterValidator
+from pydantic_core import PydanticKnownError
+
+from blackstart.model.faults.parameters import (
+    CLOCK_STEP,
+    DELAY,
+    DISK_SHARE,
+    DURATION,
+    LOAD_DURATION,
+    LOSS,
+    MEMORY_SHARE,
+    NAS_DURATION,
+    POWER_DURATION,
+    PROTOCOLS,
+    UNITS,
+    Parameter,
+)
+
+Kind = Literal["nodes", "guests"]
+Need = Literal["out-of-band", "power-control", "mounts", "shares", "compose", "ssh"]
+"""What the inventory must declare for a fault's target. ``out-of-band`` is a BMC;
+``power-control`` is a BMC or a power switch."""
+ShareScope = Literal["server", "exports", "client"]
+"""Which shares a fault interrupts: all that the target serves, only the exports of the declared
+mounts (whose clients get errors at once, even on hard mounts), or those that the target mounts."""
+
+
+@dataclass(frozen=True, slots=True)
+class FaultKind:
+    """The properties of one kind of fault: a row of the table.
+
+    Attributes:
+        module: The fault's module, if it defines ``CHANGES`` that a journal may contain.
+        steps: Further classes of changes and undo actions that a journal may contain.
+        reboots: The machines that the fault takes down boot again.
+        takes_all_down: Every machine of the site goes down, and each must consent.
+        kills: On a node, the kernel's OOM killer ends a guest, a service or a container.
+        beside: The fault breaks nothing; it restores backups beside the running site.
+        cuts_network: The fault disrupts the network, so a node without a BMC needs a waiver.
+        fencing: Whether high availability may respond by resetting the node. With ``orderly``,
+            the node closes its watchdog first.
+        reverted_by: The function that returns the fault's reverter for a target. Without one, the
+            undo actions of the plan revert the fault.
+        runs: The commands of a custom fault.
+        stays_off: Only blackstart is sure to switch the node on again, so a person must attend.
+        stops_guest: If the target is a guest, it is shut down or rebooted.
+        has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
+        interrupts_shares: Which NFS or SMB shares become unavailable while their clients run.
+        parameters: What ``--set`` can override, and what a consent can limit.
+    """
+
+    applies_to: tuple[Kind, ...]
+    module: str | None = None
+    steps: tuple[str, ...] = ()
+    needs: Need | None = None
+    reboots: bool = False
+    takes_all_down: bool = False
+    kills: bool = False
+    beside: bool = False
+    cuts_network: bool = False
+    fencing: Literal["possible", "orderly", "never"] = "possible"
+    reverted_by: str | None = None
+    runs: str = ""
+    stays_off: bool = False
+    stops_guest: bool = False
+    has_drill: bool = True
+    parameters: tuple[Parameter, ...] = ()
+    interrupts_shares: ShareScope | None = None
+
+
+_NODE: tuple[Kind, ...] = ("nodes",)
+_GUEST: tuple[Kind, ...] = ("guests",)
+_HOST: tuple[Kind, ...] = ("nodes", "guests")
+
+SHIPPED: Mapping[str, FaultKind] = {
+    "reboot": FaultKind(
+        _NODE, reboots=True, fencing="orderly", reverted_by="blackstart.drills.faults.reboot:reboot"
+    ),
+    "power-cut": FaultKind(
+        _NODE,
+        needs="power-control",
+        reboots=True,
+        reverted_by="blackstart.drills.faults.reboot:power_cut",
+        parameters=(POWER_DURATION,),
+    ),
+    "hard-reset": FaultKind(
+        _NODE, reboots=True, reverted_by="blackstart.drills.faults.hard_reset:hard_reset"
+    ),
+    "cold-start": FaultKind(
+        _NODE,
+        needs="power-control",
+        reboots=True,
+        takes_all_down=True,
+        reverted_by="blackstart.drills.faults.cold_start:cold_start",
+        parameters=(POWER_DURATION,),
+    ),
+    "ups-shutdown": FaultKind(
+        _NODE,
+        needs="out-of-band",
+        reboots=True,
+        stays_off=True,
+        fencing="orderly",
+        reverted_by="blackstart.drills.faults.ups_shutdown:ups_shutdown",
+    ),
+    "power-history": FaultKind(
+        _NODE,
+        needs="out-of-band",
+        reboots=True,
+        takes_all_down=True,
+        reverted_by="blackstart.drills.faults.power_history:PowerHistory",
+    ),
+    "nas-stop": FaultKind(
+        _NODE,
+        module="blackstart.drills.faults.nas",
+        needs="mounts",
+        interrupts_shares="server",
+        fencing="never",
+        parameters=(NAS_DURATION, PROTOCOLS),
+    ),
+    "nas-block": FaultKind(
+        _NODE,
+        module="blackstart.drills.faults.nas",
+        needs="mounts",
+        interrupts_shares="server",
+        fencing="never",
+        parameters=(NAS_DURATION, PROTOCOLS),
+    ),
+    "nas-stale": FaultKind(
+        _NODE,
+        module="blackstart.drills.faults.nas",
+        needs="mounts",
+        interrupts_shares="exports",
+        fencing="never",
+        parameters=(NAS_DURATION,),
+    ),
+    "memory": FaultKind(
+        _HOST,
+        module="blackstart.drills.faults.memory_fill",
+        steps=(
+            "blackstart.drills.faults.oom_victims:StartKilled",
+            "blackstart.drills.faults.oom_restart:RestartKilled",
+            "blackstart.drills.faults.oom_kill:OomKillProcess",
+            "blackstart.drills.faults.oom_kill:ResetOomScore",
+        ),
+        kills=True,
+        parameters=(LOAD_DURATION, MEMORY_SHARE, UNITS),
+    ),
+    "service-restart": FaultKind(
+        _HOST,
+        module="blackstart.drills.faults.service_target",
+        steps=(
+            "blackstart.drills.faults.restore.steps:RestoreService",
+            "blackstart.drills.faults.restore.stopped:ResumeRestartPolicy",
+            "blackstart.drills.faults.container_steps:RestoreContainer",
+        ),
+        parameters=(UNITS,),
+    ),
+    "service-stop": FaultKind(
+        _HOST, module="blackstart.drills.faults.unit_hold", parameters=(DURATION, UNITS)
+    ),
+    "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never", parameters=(DURATION,)),
+    "containers-lost": FaultKind(
+        _HOST, needs="compose", stops_guest=True, fencing="never", parameters=(DURATION,)
+    ),
+    "guest-reboot": FaultKind(
+        _GUEST,
+        stops_guest=True,
+        fencing="never",
+        reverted_by="blackstart.drills.faults.guest_reboot:reboot_guest",
+    ),
+    "lease-renewal": FaultKind(
+        _HOST,
+        steps=("blackstart.drills.faults.address_restore:RestoreAddress",),
+        needs="ssh",
+        fencing="never",
+        reverted_by="blackstart.drills.faults.lease_renewal:renew_lease",
+    ),
+    # With memory pressure it also fills a node's memory.
+    "image-sync": FaultKind(
+        _HOST,
+        reverted_by="blackstart.drills.faults.image_sync:sync_maas_images",
+        parameters=(MEMORY_SHARE,),
+    ),
+    "disk-fill": FaultKind(
+        _HOST, module="blackstart.drills.faults.disk", parameters=(DURATION, DISK_SHARE)
+    ),
+    "clock-step": FaultKind(
+        _NODE, module="blackstart.drills.faults.clock", parameters=(DURATION, CLOCK_STEP)
+    ),
+    "service-kill": FaultKind(
+        _HOST, module="blackstart.drills.faults.service_kill", parameters=(UNITS,)
+    ),
+    "cpu-load": FaultKind(
+        _HOST, module="blackstart.drills.faults.cpu_load", parameters=(LOAD_DURATION,)
+    ),
+    "packet-loss": FaultKind(
+        _NODE,
+        module="blackstart.drills.faults.packet_loss",
+        cuts_network=True,
+        parameters=(DURATION, LOSS, DELAY),
+    ),
+    "nas-cut-off": FaultKind(
+        _HOST,
+        module="blackstart.drills.faults.nas_cut_off",
+        needs="shares",
+        interrupts_shares="client",
+        fencing="never",
+        parameters=(NAS_DURATION,),
+    ),
+    "rehearsal": FaultKind(
+        _NODE,
+        beside=True,
+        fencing="never",
+        steps=(
+            "blackstart.copies.rehearsal.steps:IsolateNetwork",
+            "blackstart.copies.rehearsal.undo:RemoveNetwork",
+            "blackstart.copies.rehearsal.steps:RestoreCopy",
+            "blackstart.copies.rehearsal.steps:StartCopy",
+            "blackstart.copies.rehearsal.undo:DestroyCopy",
+        ),
+    ),
+    "restore": FaultKind(
+        _HOST,
+        beside=True,
+        fencing="never",
+        steps=(
+            "blackstart.copies.rehearsal.file_steps:RestoreFiles",
+            "blackstart.copies.rehearsal.file_steps:RemoveFiles",
+        ),
+    ),
+    "twin-snapshot": FaultKind(
+        _HOST,
+        fencing="never",
+        has_drill=False,
+        steps=(
+            "blackstart.copies.twin.frozen.steps:TakeLvmSnapshot",
+            "blackstart.copies.twin.frozen.steps:RemoveLvmSnapshot",
+            "blackstart.copies.twin.frozen.steps:TakeZfsCheckpoint",
+            "blackstart.copies.twin.frozen.steps:DiscardZfsCheckpoint",
+            "blackstart.copies.twin.frozen.steps:TakeBtrfsSnapshots",
+            "blackstart.copies.twin.frozen.steps:RemoveBtrfsSnapshots",
+        ),
+    ),
+}
+UNKNOWN = FaultKind(_HOST, parameters=(DURATION,))
+"""The row for an unknown fault, which a journal of another version may name."""
+
+YIELDING = frozenset(
+    {"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown", "power-history"}
+    | {"hard-reset"}
+)
+"""Built-in fault names that a custom fault may reuse. The custom fault then takes precedence."""
+
+_own: dict[str, FaultKind] = {}
+
+
+def faults() -> Mapping[str, FaultKind]:
+    """Return every fault by name: the built-in faults, then the custom ones."""
+    return {**SHIPPED, **_own}
+
+
+def kind_of(name: str) -> FaultKind:
+    """Return the row of a fault, or the most cautious row if the name is unknown."""
+    return faults().get(name, UNKNOWN)
+
+
+def add(name: str, kind: FaultKind) -> None:
+    """Register a custom fault. Raises ``ValueError`` if its name is taken.
+
+    Registering the same fault twice is allowed, because a module can be imported under two names.
+    """
+    if name in SHIPPED and name not in YIELDING:
+        raise ValueError(f"'{name}' is a fault that blackstart ships; give yours another name")
+    if _own.get(name, UNKNOWN) not in (UNKNOWN, kind):
+        raise ValueError(f"two faults are called '{name}'; give one of them another name")
+    _own[name] = kind
+
+
+def _check_fault_name(name: str) -> str:
+    known = faults()
+    if name not in known:
+        raise PydanticKnownError("literal_error", {"expected": ", ".join(map(repr, known))})
+    return name
+
+
+FaultName = Annotated[str, AfterValidator(_check_fault_name)]

@@ -1,0 +1,1 @@
+"""Facts about one Linux host and its next boot."""

@@ -1,0 +1,41 @@
+"""Whether a host can still be reached after a reboot: its ssh login and its firewall."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from blackstart.model.values.observed import Record
+
+
+class LoginObstacle(Record):
+    """One reason why sshd would refuse the login, and the setting or file to correct."""
+
+    problem: str
+    setting: str
+
+
+class SshLogin(Record):
+    """Whether sshd's configuration on disk would still accept the login that blackstart used.
+
+    ``state`` is ``absent`` if the login is not served by an sshd under systemd, and ``invalid`` if
+    sshd rejects its configuration as a whole.
+    """
+
+    state: Literal["checked", "absent", "invalid", "unprivileged"]
+    user: str = ""
+    source: str = ""
+    obstacles: tuple[LoginObstacle, ...] = ()
+
+
+class SavedFirewall(Record):
+    """A file of firewall rules that a boot loads.
+
+    ``blocked`` describes the connections that the live rules accept and the file does not.
+    ``scripts`` add rules of their own, possibly at boot. ``unchecked`` is the reason why the two
+    sets of rules could not be compared.
+    """
+
+    file: str
+    blocked: tuple[str, ...] = ()
+    scripts: tuple[str, ...] = ()
+    unchecked: str = ""

@@ -1,0 +1,1 @@
+"""Facts about Proxmox VE, libvirt and Incus, and about their guests."""

@@ -1,0 +1,51 @@
+"""The registry of supported hypervisors and their command-line tools.
+
+Each hypervisor has a description here in the model, without I/O, and a folder in
+``blackstart.drivers`` whose ``driver.py`` is registered in ``blackstart.drivers.hypervisors``. The
+list is closed: a journal can name only these tools.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from blackstart.model.hypervisors.hypervisor import (
+    Api,
+    DomainId,
+    GuestId,
+    GuestTool,
+    Hypervisor,
+    Kind,
+    Tool,
+    Vmid,
+    safe_domain_name_or_uuid,
+)
+from blackstart.model.hypervisors.incus_guests import INCUS
+from blackstart.model.hypervisors.libvirt_guests import LIBVIRT, LIBVIRT_LXC, LXC
+from blackstart.model.hypervisors.proxmox_guests import PROXMOX
+
+__all__ = [
+    "Api",
+    "DomainId",
+    "GuestId",
+    "GuestTool",
+    "Hypervisor",
+    "Kind",
+    "Tool",
+    "Vmid",
+    "safe_domain_name_or_uuid",
+]
+
+HYPERVISORS: Mapping[Api, Hypervisor] = {row.api: row for row in (PROXMOX, LIBVIRT, INCUS)}
+ROWS: tuple[Hypervisor, ...] = (*HYPERVISORS.values(), LIBVIRT_LXC)
+WITHOUT_API: Api = "proxmox"
+"""The hypervisor assumed for a node without ``api:``; its guests have a vmid."""
+TOOLS: dict[Tool, GuestTool] = {tool.name: tool for row in ROWS for tool in row.tools}
+
+
+def hypervisor(api: str | None, libvirt_uri: str | None = None) -> Hypervisor:
+    """Return the hypervisor for a node's ``api:`` and ``libvirt_uri:``; Proxmox VE by default."""
+    if api == "libvirt" and libvirt_uri == LXC.uri:
+        return LIBVIRT_LXC
+    rows = (row for name, row in HYPERVISORS.items() if name == api)
+    return next(rows, HYPERVISORS[WITHOUT_API])

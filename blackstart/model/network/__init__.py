@@ -1,0 +1,1 @@
+"""Facts about addresses, DHCP, DNS, VLANs and MAAS."""

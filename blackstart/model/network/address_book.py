@@ -1,0 +1,146 @@
+"""The address book: a table that compares each guest's address across all sources.
+
+It has one row for each declared guest that should be running. In the outage of July 2025, the
+hypervisor was set to DHCP, MAAS had no reservation, the DHCP server had a dynamic host entry and
+the certificate had the old address; no tool compared them.
+"""
+
+from __future__ import annotations
+
+from datetime import date
+from enum import Enum, auto
+from ipaddress import ip_address, ip_network
+from typing import Literal
+
+from pydantic import Field
+
+from blackstart.model.hypervisors.guest_network import Configured
+from blackstart.model.network.dhcp_facts import AddressRange
+from blackstart.model.results.cause import Cause
+from blackstart.model.values.observed import Record
+
+Column = Literal[
+    "configured", "reserved", "host entry", "leased", "seen", "DNS", "reverse", "certificate"
+]
+Topic = Literal["ranges", "holders", "served"]
+COLUMNS: tuple[Column, ...] = (
+    *("configured", "reserved", "host entry"),
+    *("leased", "seen", "DNS", "reverse", "certificate"),
+)
+
+
+class Binding(Enum):
+    """What assigns an address to a guest's NIC, where the checks need to know."""
+
+    RESERVED_IP = auto()
+    """A reserved IP of MAAS 3.6 or later."""
+    MAAS_HOST_ENTRY = auto()
+    """A host entry in the ``dhcpd.conf`` that MAAS writes."""
+    DYNAMIC_HOST_ENTRY = auto()
+    """A host entry that exists only in the lease file."""
+    OTHER_SERVER = auto()
+    """A host entry or lease on a DHCP server other than MAAS's."""
+
+
+class Cell(Record):
+    """One cell of the address table: what one source, such as DNS or DHCP, has for one guest.
+
+    - ``says``: the addresses, or in the column ``reverse`` the DNS names.
+    - ``agrees``: whether they match the inventory; ``None`` if they cannot be compared.
+    - ``note``: a label for the reader, such as ``reservedip`` or ``dynamic``.
+    - ``binding``: ``None`` also for a record that is deleted or belongs to another NIC.
+    - ``error``, ``because``: why the source could not be read, as in ``Observed``.
+    """
+
+    column: Column
+    says: tuple[str, ...] = ()
+    agrees: bool | None = None
+    note: str = ""
+    binding: Binding | None = Field(default=None, exclude=True)
+    source: str
+    error: str | None = None
+    because: Cause | None = Field(default=None, exclude=True)
+
+
+class Row(Record):
+    """One guest's row of the address book; ``configured`` is ``None`` if it could not be read."""
+
+    guest: str
+    mac: str
+    declared: str
+    configured: Configured | None
+    cells: tuple[Cell, ...]
+
+    def of(self, column: Column) -> tuple[Cell, ...]:
+        """Return the cells in one column."""
+        return tuple(cell for cell in self.cells if cell.column == column)
+
+
+class SourcedRange(Record):
+    """A dynamic DHCP range and the source that it was read from."""
+
+    range: AddressRange
+    source: str
+
+
+class Holder(Record):
+    """An address record that belongs to no declared guest; ``who`` is its MAC address or name."""
+
+    kind: Literal["reservation", "host entry", "lease", "DNS record"]
+    address: str
+    who: str
+    source: str
+
+
+class Served(Record):
+    """A network and its DHCP servers; a single server is a single point of failure.
+
+    ``away`` has the reason for each configured failover partner that is not serving addresses.
+    """
+
+    network: str
+    servers: tuple[str, ...]
+    source: str
+    away: tuple[str, ...] = ()
+
+
+class Acceptance(Record):
+    """The user's acceptance of having only one DHCP server; ``over`` is whether it has expired."""
+
+    reason: str
+    until: date
+    over: bool
+
+
+class Book(Record):
+    """The address book of a site: a row for each guest, and site-wide DHCP data.
+
+    Attributes:
+        maas: Whether the inventory declares MAAS; without it, the source of addresses is unknown.
+        others: The declared addresses that belong to no guest, each with its owner.
+        unread: Why parts of ``ranges``, ``holders`` and ``served`` could not be read, by topic.
+        causes: The unreachable endpoint behind each of those reasons.
+        one_server: The user's acceptance of having only one DHCP server.
+        networks: Whether MAAS serves DHCP in each of its networks; ``None`` if unknown.
+        servers: The guests that serve DHCP.
+        asked: Those of them, other than MAAS's, whose configuration was read.
+    """
+
+    site: str
+    maas: bool
+    rows: tuple[Row, ...]
+    others: dict[str, str]
+    ranges: tuple[SourcedRange, ...]
+    holders: tuple[Holder, ...]
+    served: tuple[Served, ...]
+    unread: dict[Topic, tuple[str, ...]]
+    causes: dict[str, Cause] = Field(default={}, exclude=True)
+    one_server: Acceptance | None = None
+    networks: dict[str, bool] | None = None
+    servers: tuple[str, ...] = ()
+    asked: tuple[str, ...] = ()
+
+    def network_of(self, address: str) -> str | None:
+        """Return the MAAS network that contains an address, if there is one."""
+        found = ip_address(address)
+        return next((item for item in self.networks or () if found in ip_network(item)), None)

@@ -1,0 +1,50 @@
+"""The observations from which ``address_map`` learns which machine has an address."""
+
+from __future__ import annotations
+
+from pydantic import Field
+
+from blackstart.model.values.observed import Record
+
+
+class HostNetwork(Record):
+    """A host's view of its network.
+
+    Attributes:
+        addresses: The interface of each of its own addresses.
+        neighbours: The MAC address of each address in its ARP and NDP tables.
+        bridge_ports: The port of each MAC address that one of its bridges has learned from a guest.
+        gateways: The next hops of its default routes.
+    """
+
+    addresses: dict[str, str] = Field(default_factory=dict)
+    neighbours: dict[str, str] = Field(default_factory=dict)
+    bridge_ports: dict[str, str] = Field(default_factory=dict)
+    resolvers: tuple[str, ...] = ()
+    gateways: tuple[str, ...] = ()
+
+
+class GuestNics(Record):
+    """A guest's NICs, with the addresses that it reports and those in its configuration.
+
+    ``internal`` are the addresses of its other interfaces, such as a bridge for containers.
+    ``answered`` are those at which it has answered its hypervisor's ARP requests.
+    """
+
+    node: str = ""
+    vmid: int | None = None
+    macs: tuple[str, ...] = ()
+    reported: tuple[str, ...] = ()
+    configured: tuple[str, ...] = ()
+    internal: tuple[str, ...] = ()
+    answered: tuple[str, ...] = ()
+
+
+class SiteNetwork(Record):
+    """The networks of the hosts with a login, and the NICs of the undeclared guests, by name."""
+
+    hosts: dict[str, HostNetwork] = Field(default_factory=dict)
+    guests: dict[str, GuestNics] = Field(default_factory=dict)
+
+
+NOTHING_OBSERVED = SiteNetwork.model_construct()

@@ -1,0 +1,1 @@
+"""Planned and measured outages: what goes down, in which order it returns, and when."""

@@ -1,0 +1,1 @@
+"""Verdicts, findings, causes and fixes."""

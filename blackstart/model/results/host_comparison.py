@@ -1,0 +1,50 @@
+"""What a drill found when it compared a host before and after the fault, as reports show it."""
+
+from __future__ import annotations
+
+from typing import Any, Literal
+
+from pydantic import SerializerFunctionWrapHandler, model_serializer
+
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.values.observed import Record
+
+STEP = "hosts.compared"
+"""The journal entry that holds these records."""
+COPY_OF = "copy of "
+"""The start of the ``host`` of a guest's restored copy."""
+COLUMNS = ("host", "result", "item", "before", "after", "details")
+
+
+class Row(Record):
+    """One difference. ``path`` names it in ``tolerate:``, and ``details`` explain it."""
+
+    result: Literal["lost", "consequence", "warning", "tolerated"]
+    path: str
+    before: str
+    after: str
+    details: str
+
+
+class HostComparison(Record):
+    """One host's differences. ``compared`` counts what was compared, as text."""
+
+    host: str
+    compared: str = ""
+    rows: tuple[Row, ...] = ()
+    uncompared: tuple[str, ...] = ()
+    coverage: Coverage | None = None
+
+    @model_serializer(mode="wrap")
+    def _omit_missing_coverage(self, serialize: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Keep the JSON of older drills as it is, because their evidence packs have its digest."""
+        return {key: value for key, value in serialize(self).items() if value is not None}
+
+    @property
+    def table(self) -> list[tuple[str, ...]]:
+        """Return the cells of each row, in the order of ``COLUMNS``."""
+        start = f"hosts/{self.host.removeprefix(COPY_OF)}/"
+        return [
+            (self.host, it.result, it.path.removeprefix(start), it.before, it.after, it.details)
+            for it in self.rows
+        ]

@@ -1,0 +1,43 @@
+"""Whether a host or API of the inventory is reachable, and how to fix it if not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from blackstart.model.results.verdict import Verdict, worst
+from blackstart.model.values.observed import Record
+
+
+class State(StrEnum):
+    """The result of contacting a host or API.
+
+    ``wrong``: it answers, but refuses the login or shows too little. ``away``: it does not answer.
+    ``closed``: it has ``ssh: none``, which is not an error.
+    """
+
+    REACHED = "reached"
+    WRONG = "wrong"
+    AWAY = "away"
+    CLOSED = "closed"
+
+
+class Reach(Record):
+    """The result of contacting one host or API; ``fix`` is a command or an instruction."""
+
+    thing: str
+    state: State
+    said: str
+    fix: str = ""
+
+
+_VERDICTS = {
+    State.REACHED: Verdict.PASS,
+    State.WRONG: Verdict.FAIL,
+    State.AWAY: Verdict.UNPROVEN,
+}
+
+
+def verdict_of(things: Iterable[Reach]) -> Verdict:
+    """Return fail if a login is wrong; unproven if anything is unreachable, or there are none."""
+    return worst(_VERDICTS[item.state] for item in things if item.state in _VERDICTS)

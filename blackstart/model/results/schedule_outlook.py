@@ -1,0 +1,19 @@
+"""What is known now about the next run of a scheduled drill."""
+
+from __future__ import annotations
+
+from blackstart.model.values.observed import Record
+
+
+class Obstacle(Record):
+    """A reason why the run would be refused. ``key`` stays the same while its ``text`` changes."""
+
+    key: str
+    text: str
+
+
+class Outlook(Record):
+    """The obstacles to a run, and notes about the drills that it selects."""
+
+    obstacles: tuple[Obstacle, ...] = ()
+    notes: tuple[str, ...] = ()

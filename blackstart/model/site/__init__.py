@@ -1,0 +1,1 @@
+"""The inventory: its sections, its validation, and what follows from its declarations."""

@@ -1,0 +1,20 @@
+"""The inventory's ``compare:`` section: limits on reading a host's state."""
+
+from __future__ import annotations
+
+from blackstart.model.site.sections import FileReference, Label, Part, Path, Port
+
+
+class Comparing(Part):
+    """What blackstart reads to compare a host before and after a fault or a boot."""
+
+    requests: bool = True
+    """Whether to send read-only requests to the services and databases that it has identified."""
+    enter_guests: bool = True
+    """Whether to read guests without ``ssh: true`` through their hypervisor, where possible."""
+    exclude_ports: tuple[Port, ...] = ()
+    """The ports that never get a request or a connection."""
+    exclude_paths: tuple[Path, ...] = ()
+    """The directories that are never read, with everything below them."""
+    subjects: dict[Label, FileReference] = {}  # noqa: RUF012 - pydantic copies defaults
+    """Your own subjects: shell scripts that run on each host and print ``KEY VALUE`` lines."""

@@ -1,0 +1,76 @@
+"""Which hosts run a service. A host is a node or a guest.
+
+The inventory says so in two ways: with ``host:`` in an entry that blackstart probes (a DNS server,
+a Compose project), and with ``runs:`` on the host, for a service that has no such entry.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from blackstart.model.site.inventory import HostService, Inventory, NameServer
+
+
+def running_hosts(inventory: Inventory) -> list[str]:
+    """Return the nodes, and the guests that are meant to be running."""
+    return [*inventory.nodes, *(name for name, it in inventory.guests.items() if it.running)]
+
+
+def has_guests(inventory: Inventory, host: str) -> bool:
+    """Return whether a host is a node with a hypervisor API or a declared guest."""
+    node = inventory.nodes.get(host)
+    return node is not None and (node.api is not None or bool(inventory.guests_of(host)))
+
+
+def maas_hosts(inventory: Inventory) -> list[str]:
+    """Return the hosts that run a region or rack controller of MAAS."""
+    return _sorted_names([_main_maas_host(inventory), *_declared_to_run(inventory, "maas")])
+
+
+def _main_maas_host(inventory: Inventory) -> str | None:
+    return inventory.maas.host if inventory.maas is not None else None
+
+
+def dns_hosts(inventory: Inventory) -> list[str]:
+    """Return the hosts that run a DNS server."""
+    servers = inventory.dns.servers.values() if inventory.dns else ()
+    return _sorted_names([*(it.host for it in servers), *_declared_to_run(inventory, "dns")])
+
+
+def other_name_servers(inventory: Inventory, host: str) -> dict[str, NameServer]:
+    """Return the DNS servers on other hosts, which ``dns_stays_available`` judges."""
+    dns = inventory.dns
+    servers = dns.servers if dns is not None and dns.names else {}
+    return {name: server for name, server in servers.items() if server.host != host}
+
+
+def dhcp_hosts(inventory: Inventory) -> list[str]:
+    """Return the hosts that run a DHCP server, including that of MAAS."""
+    named = (server.host for server in inventory.dhcp.values())
+    return _sorted_names([*named, _main_maas_host(inventory), *_declared_to_run(inventory, "dhcp")])
+
+
+def compose_hosts(inventory: Inventory) -> list[str]:
+    """Return the hosts that run a declared Compose project."""
+    return _sorted_names(project.host for project in inventory.compose.values())
+
+
+def docker_hosts(inventory: Inventory) -> list[str]:
+    """Return the hosts that run Docker, with or without a declared Compose project."""
+    return _sorted_names([*compose_hosts(inventory), *_declared_to_run(inventory, "docker")])
+
+
+def _declared_to_run(inventory: Inventory, service: HostService) -> list[str]:
+    hosts = inventory.nodes | inventory.guests
+    return [name for name, host in hosts.items() if service in host.runs]
+
+
+def _sorted_names(names: Iterable[str | None]) -> list[str]:
+    return sorted({name for name in names if name is not None})
+
+
+def node_of(inventory: Inventory, machine: str) -> str:
+    """Return the node that a guest runs on, and any other name unchanged."""
+    return inventory.guests[machine].node if machine in inventory.guests else machine

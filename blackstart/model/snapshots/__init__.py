@@ -1,0 +1,1 @@
+"""Snapshots of a whole site, and the differences between two of them."""

@@ -1,0 +1,1 @@
+"""Basic values: durations, versions, IP addresses, text, and facts that may be unknown."""
