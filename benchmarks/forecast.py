@@ -48,7 +48,7 @@ from blackstart.predict.forecast.model import Basis, Forecast, Interval, PastDri
 from blackstart.predict.forecast.report import format_score
 from blackstart.predict.forecast.scoring import score, summarise_accuracy
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.earlier import past_drill, past_drills
+from blackstart.reports.drill.previous_times import past_drill, past_drills
 from blackstart.reports.drill.summary import stored_summary
 from tests.support.machines.machine import controllers, set_quota
 

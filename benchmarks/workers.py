@@ -32,7 +32,7 @@ os.environ["BLACKSTART_SLOWNESS"] = str(SHARED)  # before the import of what it 
 
 from blackstart.connect.wiring import connect  # noqa: E402
 from blackstart.model.site.inventory import Inventory  # noqa: E402
-from blackstart.observe.collect.looking import HOSTS, take_snapshots  # noqa: E402
+from blackstart.observe.collect.snapshots import HOSTS, take_snapshots  # noqa: E402
 from blackstart.plugin.engine import START, Client, read_site_on_workers  # noqa: E402
 
 BOUND_S = 120.0

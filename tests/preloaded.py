@@ -192,7 +192,7 @@ def _compile_in_background() -> None:
 def _prepare_simulation() -> None:
     """Compile the patterns with which simulated hosts parse commands."""
     with suppress(Exception):  # the fork that needs them reports the error
-        lines = import_module("blackstart.practice.simulation.lines")
+        lines = import_module("blackstart.practice.simulation.command_patterns")
         lines.builtin_command_patterns()
         lines.example_patterns()
 

@@ -8,7 +8,7 @@ from typing import Any, NoReturn, TypeVar
 import pytest
 
 from blackstart._compat.members import OldAttribute
-from blackstart.checking.accepting import raise_unless_accepted
+from blackstart.checking.accepted_failures import raise_unless_accepted
 from blackstart.errors import Found
 from blackstart.errors import Unproven as Unproven
 from blackstart.model.hosts.boot import HostBootFacts

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.checking.accepting import omit_accepted_unless_all
+from blackstart.checking.accepted_failures import omit_accepted_unless_all
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.operation import REBOOT, Act

@@ -42,7 +42,7 @@ from blackstart.model.site.inventory import SshAccess
 from blackstart.model.site.sections import fingerprint as plain
 from blackstart.model.values.encodings import encoding_of
 from blackstart.model.values.text import count
-from blackstart.observe.collect.here import local_interface_to
+from blackstart.observe.collect.local_machine import local_interface_to
 from blackstart.observe.discover.compare import Entries, find_missing_entries, render_comparison
 from blackstart.observe.discover.document import (
     NO_HOSTS,
@@ -52,7 +52,7 @@ from blackstart.observe.discover.document import (
     render_maas_inventory,
     render_proxmox_inventory,
 )
-from blackstart.observe.discover.entrance import Entrance, maas_url, parse_proxmox_url
+from blackstart.observe.discover.endpoints import Entrance, maas_url, parse_proxmox_url
 from blackstart.observe.discover.guests import proposed_guests
 from blackstart.observe.discover.hosts import Hosts
 from blackstart.observe.discover.maas_services import find_maas_services
@@ -60,7 +60,7 @@ from blackstart.observe.discover.members import Access
 from blackstart.observe.discover.merge import add_missing_entries
 from blackstart.observe.discover.naming import one_line
 from blackstart.observe.discover.neighbours import hosts_with_arp_addresses, with_arp_addresses
-from blackstart.observe.discover.unread import find_unread_guests
+from blackstart.observe.discover.unread_guests import find_unread_guests
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.secrets import resolve
 from blackstart.ui.output import new_file, write_atomically, write_new

@@ -24,7 +24,6 @@ from blackstart.connect.access import (
 )
 from blackstart.drivers import known_addresses
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather, observe
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.names import DnsLookup
@@ -34,6 +33,7 @@ from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh.connection import KeyRefused, LoginRefused, SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege
+from blackstart.drivers.timeouts import gather, observe
 from blackstart.errors import (
     BlackstartError,
     DriverError,
@@ -51,13 +51,13 @@ from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.observe.collect.here import describe_local_machine
+from blackstart.observe.collect.dns_queries import PAUSE_S
 from blackstart.observe.collect.host.survey import survey_host
-from blackstart.observe.collect.name_round import PAUSE_S
-from blackstart.observe.discover.entrance import Entrance, parse_libvirt_url, parse_ssh_destination
+from blackstart.observe.collect.local_machine import describe_local_machine
+from blackstart.observe.discover.endpoints import Entrance, parse_libvirt_url, parse_ssh_destination
 from blackstart.observe.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
 from blackstart.observe.discover.neighbours import resolvers_in_guests
-from blackstart.observe.discover.served import DNS_PORT, is_dns_name
+from blackstart.observe.discover.services import DNS_PORT, is_dns_name
 from blackstart.pace import paced
 
 WORKERS = 64

@@ -15,7 +15,7 @@ from blackstart.connect.wiring import contact
 from blackstart.loader.inventory import load
 from blackstart.model.results.reachability import verdict_of
 from blackstart.observe.doctor.report import print_results, to_json_data
-from blackstart.observe.doctor.rounds import check_all_endpoints
+from blackstart.observe.doctor.run import check_all_endpoints
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
 

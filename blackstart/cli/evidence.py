@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import drills_option
-from blackstart.drills.safety.place import user_at_host
+from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.reports.drill.directory import read_directory
@@ -24,7 +24,7 @@ from blackstart.reports.evidence.pack import (
     verify_pack,
     verify_signature,
 )
-from blackstart.reports.findings.book import load_current_findings
+from blackstart.reports.findings.store import load_current_findings
 from blackstart.runtime.permissions import write_private
 
 KEY = click.Path(exists=True, dir_okay=False, path_type=Path)

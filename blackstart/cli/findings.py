@@ -17,7 +17,7 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.results.finding import SERVICE_ANSWERS
 from blackstart.model.values.printable import printable
-from blackstart.reports.findings.book import (
+from blackstart.reports.findings.store import (
     Book,
     closed_by_owner,
     findings_file,
@@ -27,16 +27,16 @@ from blackstart.reports.findings.book import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.findings.deficiency import UNDECLARED, VERIFY, id_of
 from blackstart.reports.findings.table import (
     findings_as_json,
     open_critical_findings,
     print_findings,
 )
+from blackstart.reports.findings.tracked_finding import UNDECLARED, VERIFY, id_of
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
-from blackstart.verify.verification.recall import open_fault_findings, repair_step
+from blackstart.verify.verification.open_failures import open_fault_findings, repair_step
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])

@@ -28,8 +28,8 @@ from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.observed import ObservedServices
 from blackstart.predict.graph.outlook import analyse_boot_graph
 from blackstart.reports.boot_graph.outlook import outlook_as_json, print_outlook
-from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
-from blackstart.reports.findings.book import Book, findings_file, read
+from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
+from blackstart.reports.findings.store import Book, findings_file, read
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
 

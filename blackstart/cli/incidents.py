@@ -15,16 +15,16 @@ import click
 from blackstart.cli.options import JSON_PRINTED, inventory_option
 from blackstart.cli.site import Fallback, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
-from blackstart.drills.safety.lease import hold_site_lock, lease_directory
+from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.replay import report as told
-from blackstart.practice.replay.bench import RackBench
 from blackstart.practice.replay.judging import Outcome, evaluate_replay
-from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.known_names import Known
 from blackstart.practice.replay.loading import Case, cases, load_all, select_cases
+from blackstart.practice.replay.rack_control import RackBench
 from blackstart.practice.replay.records import Records, digest
 from blackstart.practice.replay.run import Replay
 from blackstart.practice.replay.scoring import Score, score

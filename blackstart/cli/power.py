@@ -16,13 +16,13 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-from blackstart.observe.collect.looking import HOSTS, READINESS, require_snapshots
+from blackstart.observe.collect.snapshots import HOSTS, READINESS, require_snapshots
 from blackstart.predict.power import page
 from blackstart.predict.power import report as text
 from blackstart.predict.power.collect import reread_timed_out
 from blackstart.predict.power.forecast import NO_UPS, PowerForecast, site_forecast
-from blackstart.predict.power.picture import render_svg_file
-from blackstart.reports.drill.earlier import measured_stops
+from blackstart.predict.power.timeline import render_svg_file
+from blackstart.reports.drill.previous_times import measured_stops
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_text

@@ -17,8 +17,8 @@ from blackstart.connect.wiring import connect
 from blackstart.drills.engine.recover import Recovered, Recovering
 from blackstart.drills.safety.halt import halt as halt_site
 from blackstart.drills.safety.halt import resume as resume_site
-from blackstart.drills.safety.lease import lease_directory
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
+from blackstart.drills.safety.site_lock import lease_directory
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory

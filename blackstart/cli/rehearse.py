@@ -62,7 +62,7 @@ from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
 from blackstart.predict.upgrades.model import Upgrade
 from blackstart.predict.upgrades.pending import DAY_S, OLDEST_DAYS
 from blackstart.reports.drill.directory import Recorded, read_directory
-from blackstart.reports.drill.earlier import past_drills
+from blackstart.reports.drill.previous_times import past_drills
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.shipped import shipped_argument

@@ -55,7 +55,7 @@ from blackstart.verify.verification.checks import (
     Target,
     find_checks,
 )
-from blackstart.verify.verification.named import RECORDS
+from blackstart.verify.verification.named_hosts import RECORDS
 from blackstart.verify.verification.request import VerifyRequest
 from blackstart.verify.verification.results import load_result
 from blackstart.verify.verification.run import run_verify, save_result

@@ -18,7 +18,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.observe.discover.hosts import HostFound
 from blackstart.runtime.invocation import program_command
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 
 FILES = (".yaml", ".yml", ".json", ".ini")
 OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"

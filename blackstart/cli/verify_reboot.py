@@ -10,7 +10,7 @@ from pathlib import Path
 
 from blackstart.cli.verify_hosts import NoHostResponds
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.bounded import in_background
+from blackstart.drivers.timeouts import in_background
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, parse_act
 from blackstart.model.results.finding import Finding
@@ -28,10 +28,10 @@ from blackstart.verify.verification.maintenance import (
     wait_for_login,
     wait_for_reboot,
 )
-from blackstart.verify.verification.memory import HostMemory
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.record import SiteRecord
+from blackstart.verify.verification.stored_states import HostMemory
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
 EXPLAIN_S = 15.0

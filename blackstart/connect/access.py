@@ -13,11 +13,11 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.drivers.base import Tunnel
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
+from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, SshLogin

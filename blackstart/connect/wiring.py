@@ -15,7 +15,6 @@ from typing import Literal
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
 from blackstart.drills.safety.deadman import DeadMen
-from blackstart.drivers.absent import NoClusterView
 from blackstart.drivers.base import (
     CommandRunner,
     FactsSource,
@@ -35,6 +34,7 @@ from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.maas.api import MaasApi, parse_key
 from blackstart.drivers.maas.driver import Maas
 from blackstart.drivers.names import DnsLookup
+from blackstart.drivers.null_drivers import NoClusterView
 from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.reachability import Reachability
@@ -50,15 +50,15 @@ from blackstart.model.site.placement import with_placement
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.clusters.read import ViewReader
 from blackstart.observe.collect.census import take_census
-from blackstart.observe.collect.circumstances import HostCircumstances
+from blackstart.observe.collect.dhcp_offers import OfferListener
 from blackstart.observe.collect.host.boot import OF_POWER, HostBoots
 from blackstart.observe.collect.leases import try_leases
-from blackstart.observe.collect.looking import find_silent_endpoints
-from blackstart.observe.collect.offers import OfferListener
+from blackstart.observe.collect.precondition_facts import HostCircumstances
 from blackstart.observe.collect.readiness import ReadinessCollector
 from blackstart.observe.collect.site import SiteCollector
+from blackstart.observe.collect.snapshots import find_silent_endpoints
 from blackstart.observe.collect.undeclared import WithUndeclared
-from blackstart.observe.doctor.contacts import Contacts
+from blackstart.observe.doctor.endpoint_drivers import Contacts
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import paced

@@ -11,8 +11,8 @@ from functools import partial
 from itertools import pairwise
 
 from blackstart.drivers.base import CommandRunner, GuestControl
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import run, shell_section
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_address import is_agent_disabled
 from blackstart.model.hypervisors.guest_network import nic_macs

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.bounded import KILL_AFTER_S
+from blackstart.drivers.timeouts import KILL_AFTER_S
 from blackstart.errors import DriverError, Rejected, TimedOut
 from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,

@@ -26,8 +26,8 @@ import requests
 import urllib3
 from requests.adapters import HTTPAdapter
 
-from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.known_addresses import open_connection
+from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Untrusted, UsageError
 from blackstart.model.site.sections import format_fingerprint
 

@@ -18,7 +18,7 @@ from blackstart.drivers.base import (
     CommandRunner,
     GuestControl,
 )
-from blackstart.drivers.reach import Question
+from blackstart.drivers.endpoint_results import Question
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import SectionOutput
 from blackstart.model.hosts.survey import Domains

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.drivers.absent import NoGuestControl
 from blackstart.drivers.agentless import WithAgentless
 from blackstart.drivers.base import GuestControl
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisor import Connected, HypervisorDriver, SshHypervisor, Wires
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.libvirt.driver import LibvirtDriver
+from blackstart.drivers.null_drivers import NoGuestControl
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, hypervisor_of
 from blackstart.model.hypervisors.guest_tools import WITHOUT_API, Api

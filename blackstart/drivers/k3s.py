@@ -16,8 +16,8 @@ from typing import TypeVar
 
 from pydantic import BaseModel, Field, ValidationError
 
-from blackstart.drivers.bounded import combine_errors
 from blackstart.drivers.https import Bounds, HttpResponse, JsonApi, Trust, validate_header_secret
+from blackstart.drivers.timeouts import combine_errors
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.results.cause import Cause, first_cause_if_all_known
 from blackstart.model.snapshots.k3s_facts import K3sNode

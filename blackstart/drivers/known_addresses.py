@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
-from blackstart.drivers.bounded import in_background
+from blackstart.drivers.timeouts import in_background
 from blackstart.model.values.ip_addresses import family
 from blackstart.runtime.directories import user_state_directory
 from blackstart.ui.output import write_atomically

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.bounded import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
+from blackstart.drivers.timeouts import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.errors import TimedOut
 
 GRACE_S = 4.0

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.pace import paced
 from blackstart.runtime.redaction import without_secrets

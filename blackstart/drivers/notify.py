@@ -11,7 +11,7 @@ from functools import partial
 import httpx
 from tenacity import Retrying, retry_if_result, stop_after_attempt, wait_fixed
 
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TypeVar
 
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
-from blackstart.drivers.bounded import combine_errors
+from blackstart.drivers.timeouts import combine_errors
 from blackstart.errors import DriverError, NotOffered, Rejected, TimedOut, Unreachable, Untrusted
 
 T = TypeVar("T")

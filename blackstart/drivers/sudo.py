@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.bounded import with_remote_timeout
+from blackstart.drivers.timeouts import with_remote_timeout
 from blackstart.errors import DriverError, TimedOut
 
 STARTED = "@blackstart: root shell started@\n"

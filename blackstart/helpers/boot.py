@@ -5,8 +5,8 @@ from blackstart.checking.configuration import (
     config_error_fix,
     config_files_changed_since_start,
 )
+from blackstart.checking.directory_users import services_using_path_at_boot
 from blackstart.checking.graph import require_graph_parts_known
-from blackstart.checking.needs import services_using_path_at_boot
 from blackstart.checking.ordering import MOUNT_UNIT_SUFFIXES, expect_no_ordering_cycle
 from blackstart.checking.volatile import (
     VOLATILE_DIRECTORIES,

@@ -1,6 +1,6 @@
 """Public helpers for the text, root cause and fix of a finding."""
 
-from blackstart.checking.accepting import omit_accepted_unless_all
+from blackstart.checking.accepted_failures import omit_accepted_unless_all
 from blackstart.checking.fixes import (
     DAEMON_RELOAD_COMMAND,
     EDITOR_COMMAND,

@@ -1,5 +1,9 @@
 """Public helpers for UPS units and power failures."""
 
+from blackstart.predict.power.fixes import (
+    MIN_ADVISED_POWER_CUT_WAIT_S,
+    SHUTDOWN_HOOK_TIMEOUT_MARGIN_S,
+)
 from blackstart.predict.power.forecast import (
     ForecastGap,
     PowerProblem,
@@ -10,10 +14,6 @@ from blackstart.predict.power.readings import (
     CYBERPOWER_DELAY_STEP_S,
     UpsReadings,
     parse_ups_reading,
-)
-from blackstart.predict.power.remedies import (
-    MIN_ADVISED_POWER_CUT_WAIT_S,
-    SHUTDOWN_HOOK_TIMEOUT_MARGIN_S,
 )
 from blackstart.predict.power.setup import (
     NUT_DEFAULTS_S,

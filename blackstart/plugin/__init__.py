@@ -36,8 +36,8 @@ from blackstart.plugin.census import (
     prepare_checks,
     session_site,
 )
-from blackstart.plugin.file_matches import describe_file_matches
-from blackstart.plugin.looking import (
+from blackstart.plugin.drill_options import WAIVED, terms_of
+from blackstart.plugin.fact_fixtures import (
     boot_graph,
     boot_prediction,
     cluster_views,
@@ -57,6 +57,7 @@ from blackstart.plugin.looking import (
     requires_proxmox,
     with_proxmox,
 )
+from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
 from blackstart.plugin.outcome import Outcomes
 from blackstart.plugin.pytest_private import require_supported_pytest
@@ -84,7 +85,6 @@ from blackstart.plugin.targets import (
     willing_guest,
     willing_host,
 )
-from blackstart.plugin.terms import WAIVED, terms_of
 from blackstart.plugin.together import YOUNG, AllTargets, parameter_names, target_parameters
 from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.runtime.invocation import blackstart_command, repeating_options
@@ -347,7 +347,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Scenarios(planned), "blackstart-scenarios")
     file, inventory = config.getoption("findings"), config.stash.get(INVENTORY, None)
     if inventory is not None:
-        from blackstart.plugin.own import Own
+        from blackstart.plugin.custom_tests import Own
 
         config.pluginmanager.register(Own(config), "blackstart-own")
         service_drills = ServiceDrills(config, inventory, _service_source)

@@ -19,7 +19,7 @@ from blackstart.errors import Unproven
 from blackstart.model.results.cause import Cause
 from blackstart.model.results.finding import Breaks, Finding, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.plugin.own import PREFIX, shipped_directories_to_add
+from blackstart.plugin.custom_tests import PREFIX, shipped_directories_to_add
 from blackstart.plugin.targets import NothingDeclared
 from blackstart.plugin.together import (
     EXPECTED_TARGETS,

@@ -91,7 +91,7 @@ def _checked_site(config: pytest.Config) -> Site | None:
 
 def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
     """Collect the snapshots for checks, on this computer or on the workers of ``--engine``."""
-    from blackstart.observe.collect.looking import FACTS, take_snapshots
+    from blackstart.observe.collect.snapshots import FACTS, take_snapshots
 
     config = request.config
     site, engine = _checked_site(config), config.getoption("engine")

@@ -67,7 +67,7 @@ class Findings:
         inventory = self._inventory
         if inventory is None or not any(it.item for it in inventory.accept):
             return (yield)
-        from blackstart.checking.accepting import deferring_accepted
+        from blackstart.checking.accepted_failures import deferring_accepted
 
         def scope(target: str | None) -> AbstractContextManager[None]:
             check = pyfuncitem.originalname.removeprefix("test_")

@@ -171,7 +171,7 @@ class Display:
     def pytest_terminal_summary(self) -> None:
         """Print what the drills of this run did not compare."""
         if self.summaries:
-            from blackstart.reports.drill.gist import describe_gaps
+            from blackstart.reports.drill.key_points import describe_gaps
             from blackstart.reports.drill.terminal import GAPS
 
             for text in describe_gaps(self.summaries):

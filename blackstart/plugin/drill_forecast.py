@@ -13,19 +13,19 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.observe.collect.looking import HOSTS, READINESS, require_snapshots
+from blackstart.observe.collect.snapshots import HOSTS, READINESS, require_snapshots
 from blackstart.pace import paced
 from blackstart.predict.forecast.collect import Boots, calculate_expectation, read_boots
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.forecast.model import Occasion, PastDrill, Score
 from blackstart.predict.graph.builder import BootInputs, boot_inputs
-from blackstart.reports.drill.earlier import past_drills
+from blackstart.reports.drill.previous_times import past_drills
 from blackstart.reports.drill.scoring import score_so_far
 from blackstart.runtime.permissions import write_private
 

@@ -30,7 +30,14 @@ from blackstart.model.values.observed import unknown_record
 from blackstart.observe.clusters.read import ViewReader, longest_read_s
 from blackstart.observe.collect.activity import BATCH_TIMEOUT_S, read_activity
 from blackstart.observe.collect.host.boot import HostBoots
-from blackstart.observe.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, take_snapshots
+from blackstart.observe.collect.snapshots import (
+    ALL,
+    FACTS,
+    HOSTS,
+    LOOK_S,
+    READINESS,
+    take_snapshots,
+)
 from blackstart.pace import paced
 from blackstart.predict.upgrades.collect import LONGEST_S, read_pending_upgrades
 from blackstart.predict.upgrades.pending import PendingUpgrade

@@ -20,7 +20,7 @@ from blackstart.predict.forecast.collect import calculate_expectation, read_boot
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.forecast.model import Occasion
 from blackstart.predict.graph.builder import boot_inputs
-from blackstart.reports.drill.earlier import past_drills
+from blackstart.reports.drill.previous_times import past_drills
 from blackstart.runtime.redaction import mask
 
 

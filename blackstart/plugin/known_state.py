@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError
 from blackstart.model.results.finding import Finding

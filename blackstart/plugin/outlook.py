@@ -21,7 +21,7 @@ from blackstart.drills.safety.guard import GUARDS, Request, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError
@@ -33,10 +33,10 @@ from blackstart.model.results.schedule_outlook import Obstacle, Outlook
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
+from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
 from blackstart.plugin.targets import lacks_target, target_of
-from blackstart.plugin.terms import terms_of
 from blackstart.runtime.redaction import mask
 
 DATED_GUARDS = frozenset({"consent", "window"})

@@ -17,7 +17,7 @@ from blackstart.errors import BlackstartError
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.snapshots.precondition_facts import Activity
 from blackstart.observe.collect.activity import read_activity
-from blackstart.plugin.looking import SERVICE_FINDINGS
+from blackstart.plugin.fact_fixtures import SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
 from blackstart.verify.verification.preconditions import PROBLEMS, Snapshots, find_problems
 

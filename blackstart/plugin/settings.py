@@ -56,7 +56,7 @@ def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
 
 def duration_of(item: pytest.Item, marker: pytest.Mark) -> float | Literal["auto"] | None:
     """Return the duration that a scenario's marker gives. Raises ``ScenarioError``."""
-    from blackstart.drills.safety.terms import AUTO
+    from blackstart.drills.safety.options import AUTO
     from blackstart.model.faults.parameters import DURATION, number
     from blackstart.model.faults.table import kind_of
 

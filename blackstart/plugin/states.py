@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.plugin.looking import HOST_STATES
+from blackstart.plugin.fact_fixtures import HOST_STATES
 from blackstart.plugin.verify import report_step
 from blackstart.predict.upgrades.collect_states import read_hosts
 from blackstart.predict.upgrades.rollback import READINGS

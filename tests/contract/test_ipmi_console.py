@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drivers.ipmi.driver import Endpoint, IpmiConsoles, Recording
-from blackstart.reports.drill.story import list_attachments
+from blackstart.reports.drill.allure_steps import list_attachments
 from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
 from tests.support.sites.power_outage_site import Bench

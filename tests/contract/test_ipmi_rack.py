@@ -16,7 +16,7 @@ from aiohttp import web
 from blackstart.drivers.ipmi.driver import Endpoint, IpmiPower, Recording
 from blackstart.practice.rack import ipmi
 from blackstart.practice.rack.controller import Controller, command_app
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from tests import programs
 from tests.contract.ipmi_sim import PROGRAM
 from tests.support.rack.small_topology import SMALL

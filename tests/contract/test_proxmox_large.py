@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.look import DEADLINE_S, ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import DEADLINE_S, ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import TimedOut
 from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.model.hypervisors.proxmox_facts import HypervisorFacts, ProxmoxFacts
 from blackstart.model.values.observed import Observed

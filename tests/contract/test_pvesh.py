@@ -17,7 +17,6 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import discover
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisor import Wires
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.proxmox import pvesh as client
@@ -25,6 +24,7 @@ from blackstart.drivers.proxmox.driver import ProxmoxDriver
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.proxmox.pvesh import Pvesh
 from blackstart.drivers.time import SystemClock
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Guest, Inventory, SshAccess

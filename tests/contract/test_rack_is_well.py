@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, parse_token
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Unproven
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts

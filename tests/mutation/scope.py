@@ -6,7 +6,7 @@ AREAS = {
         "model/results/finding.py",
         "model/results/verify_result.py",
         "observe/suites/judge.py",
-        "checking/accepting.py",
+        "checking/accepted_failures.py",
         *(f"verification/{it}.py" for it in ("run", "record", "evidence", "recall", "status")),
         *(f"verification/{it}.py" for it in ("reboots", "losses", "neighbours", "boot_summary")),
         "observe/hoststate/recovery.py",

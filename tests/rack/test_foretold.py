@@ -21,7 +21,7 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.replay.bench import inventory_with_changes
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.rack.command import on, rack, slowness
 from tests.support.rack.drills import INVENTORY, DrillRoom, Told
 from tests.support.rack.guest_units import UNITS, WANTS, unit

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.loader.inventory import load
-from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.known_names import Known
 from blackstart.practice.replay.loading import load as load_incident
 from blackstart.practice.replay.model import Drift, Step
 from tests.rack.verify_commands import Typed, as_new, typed

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.safety.guard import GUARDS, Request, run_guards
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.practice.rack import enter
 from blackstart.practice.rack.topology import PVE

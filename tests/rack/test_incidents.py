@@ -15,8 +15,8 @@ from rich.console import Console
 
 from blackstart.cli.incidents import Replays, combine_scores
 from blackstart.model.results.verdict import Verdict
-from blackstart.practice.replay.bench import DRILL_S, VERIFY_S
 from blackstart.practice.replay.loading import Case
+from blackstart.practice.replay.rack_control import DRILL_S, VERIFY_S
 from blackstart.practice.replay.report import print_score
 from blackstart.practice.replay.run import Replay
 from blackstart.reports.addresses import WIDE

@@ -14,7 +14,7 @@ import sushy
 from sushy import auth
 
 from blackstart.practice.rack import ssh
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, on, rack, reachable, status, timed

@@ -19,7 +19,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.values.observed import Observed
 from blackstart.practice.rack import client
 from blackstart.practice.rack.topology import PVE
-from blackstart.practice.replay.bench import READY, inventory_with_changes
+from blackstart.practice.replay.rack_control import READY, inventory_with_changes
 from blackstart.predict.power.outlook import calculate_outlook
 from blackstart.predict.power.setup import build_power_setup
 from tests.support.paths import ROOT

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import network, record
-from blackstart.practice.rack.home import RUNTIME
+from blackstart.practice.rack.directories import RUNTIME
 from tests.support.rack.command import COLD_S, eventually, rack, status, timed
 
 SAVED_LIMIT_S = 20

@@ -21,8 +21,8 @@ from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.contents import load_report_contents
-from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
 from blackstart.reports.drill.files import write_files
+from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
 from blackstart.reports.findings.drill_runs import runs_of_drills
 from blackstart.reports.history.record import history
 from blackstart.verify.automation.notify import list_journal_files

@@ -14,7 +14,7 @@ from blackstart.errors import Refusal, Rejected
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World
-from blackstart.reports.drill.story import html_description
+from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills import command_line

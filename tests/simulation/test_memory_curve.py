@@ -13,8 +13,8 @@ from blackstart.errors import TimedOut
 from blackstart.model.outages.memory_samples import MemorySample, MemorySeries
 from blackstart.model.outages.samples import Sample, Series
 from blackstart.reports.drill import memory_curve
+from blackstart.reports.drill.allure_steps import html_description, list_attachments
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.story import html_description, list_attachments
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.service_drills import drill, run_to_end
 from tests.support.hosts.scripted_runner import scripted

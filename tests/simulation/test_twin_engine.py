@@ -15,13 +15,13 @@ from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.faults.service_stop import stop_service
 from blackstart.drills.safety.guard import GUARDS, guard_names, run_guards
 from blackstart.drills.safety.halt import halt
-from blackstart.drills.safety.lease import hold_site_lock
+from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import Refusal
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import key_points_of
+from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.fault_families import mark, shared_site

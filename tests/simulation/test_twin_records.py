@@ -31,7 +31,7 @@ from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.page import page
-from blackstart.reports.findings.book import load_current_findings
+from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.hosts import Method
 from blackstart.reports.history.record import history

@@ -17,7 +17,7 @@ from tests.support.paths import ROOT
 RACK = ROOT / "inventory/rack.yaml"
 # Modules whose bounds a drill on the rack meets, and one bound of each.
 BOUNDS = {
-    "blackstart.observe.collect.circumstances": "COMMAND_S",
+    "blackstart.observe.collect.precondition_facts": "COMMAND_S",
     "blackstart.observe.collect.host.boot": "DEADLINE_S",
     "blackstart.observe.collect.site": "DEADLINE_S",
     "blackstart.drivers.k3s": "CALL_S",
@@ -28,7 +28,7 @@ BOUNDS = {
     "blackstart.drivers.tls": "TIMEOUT_S",
     "blackstart.drills.faults.reboot": "BITE_WINDOW_S",
     "blackstart.drills.faults.running_guests": "LOOK_TIMEOUT_S",
-    "blackstart.observe.collect.looking": "WHOLE_S",
+    "blackstart.observe.collect.snapshots": "WHOLE_S",
     "blackstart.observe.probes.mount": "LOGIN_S",
     "blackstart.practice.rack.qemu": "QMP_TIMEOUT_S",
     "blackstart.drills.safety.deadman": "COMMAND_TIMEOUT_S",

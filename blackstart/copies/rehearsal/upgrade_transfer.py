@@ -11,9 +11,9 @@ from blackstart.copies.rehearsal.upgrade_session import (
     Waiting,
 )
 from blackstart.predict.upgrades.downloads import fetch_package
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
 from blackstart.predict.upgrades.model import Upgrade
-from blackstart.predict.upgrades.parcel import Parcel
 from blackstart.predict.upgrades.registry import fetch_image
 
 SLICE_S = 10.0

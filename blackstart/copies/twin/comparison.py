@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from blackstart.copies.twin.blame.lacks import lack_of_problem
+from blackstart.copies.twin.blame.missing_resources import lack_of_problem
 from blackstart.copies.twin.emulator import ARM
 from blackstart.copies.twin.host import Host
 from blackstart.copies.twin.loss import (

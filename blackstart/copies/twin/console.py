@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from blackstart.copies.twin import screen
 from blackstart.copies.twin.machine import Machine
-from blackstart.observe.hoststate.guests.dead_ends import DEAD_ENDS, PASSPHRASE, DeadEnd
+from blackstart.observe.hoststate.guests.boot_errors import DEAD_ENDS, PASSPHRASE, DeadEnd
 
 __all__ = ["LOGIN_PROMPT", "Console", "DeadEnd"]
 

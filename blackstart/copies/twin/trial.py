@@ -45,9 +45,9 @@ from blackstart.copies.twin.reader import Reader
 from blackstart.copies.twin.resources import Resources
 from blackstart.copies.twin.states import States
 from blackstart.copies.twin.upgrade.session import Session
-from blackstart.drivers.bounded import in_background
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.drivers.timeouts import in_background
 from blackstart.errors import DriverError, Unproven
 from blackstart.model.hosts.races import RaceTest
 from blackstart.model.site.inventory import Inventory

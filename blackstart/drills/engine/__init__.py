@@ -16,14 +16,14 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
-from blackstart.drills.engine.ending import (
+from blackstart.drills.engine.block_tracking import (
     Block,
     Blocks,
     DrillFailed,
     DrillUnproven,
     raise_unless_passed,
 )
+from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
 from blackstart.drills.engine.forecasting import Forecaster
 from blackstart.drills.engine.last_reads import LastReads
 from blackstart.drills.engine.log import DrillLog
@@ -47,9 +47,9 @@ from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.invariants.came_back import HostRecord
 from blackstart.drills.invariants.rows import explain_nothing_to_judge, hosts_in_row
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.drills.safety.open_faults import unregister_closed_drills
-from blackstart.drills.safety.terms import DrillObserver, Note, NoteKind, Terms, unused_path
+from blackstart.drills.safety.options import DrillObserver, Note, NoteKind, Terms, unused_path
+from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
 from blackstart.model.site.inventory import Inventory

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas import idle_timeouts_of
 from blackstart.drills.faults.nas_clients import read_mount_tables
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.drivers.time import wait_for
 from blackstart.model.outages.subjects import subject

@@ -8,7 +8,7 @@ from dataclasses import replace
 from blackstart.drills.engine.lease_watch import stops_dhcp
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import COMBINED
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import kind_of

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from blackstart.drills.engine.fault_windows import failing_shares
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import twin_advice
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.model.faults.table import kind_of
 from blackstart.model.network.address_map import address_map

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import Clock, ConsoleRecording, Site
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hosts.stopped_boot import (

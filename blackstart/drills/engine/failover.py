@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 
-from blackstart.drills.engine.floating import Request, requests_for
+from blackstart.drills.engine.floating_addresses import Request, requests_for
 from blackstart.drills.invariants.failover import Failover, Service, Sighting, judge_failover
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.drivers.time import wait_for

@@ -12,7 +12,7 @@ from typing import Protocol
 
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.faults.base import Fault, FaultPlan, Restoring, Reversibility
-from blackstart.drills.safety.terms import Note, NoteKind, Terms
+from blackstart.drills.safety.options import Note, NoteKind, Terms
 from blackstart.errors import describe_error
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, Expectation

@@ -18,9 +18,9 @@ from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.service_timer import ServiceTimer
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import HostRecord, judge_damage, judge_unreadable
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import ProbeSession, Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.results.finding import Finding

@@ -8,7 +8,7 @@ from __future__ import annotations
 from blackstart.drivers.base import Site
 from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.snapshots.facts import Observed, SiteFacts
-from blackstart.observe.collect.name_round import PAUSE_S, SILENT_AFTER
+from blackstart.observe.collect.dns_queries import PAUSE_S, SILENT_AFTER
 
 RETRY_S = 2.0
 Answers = dict[str, Observed[tuple[str, ...]]]

@@ -27,7 +27,7 @@ from blackstart.drills.invariants.rows import (
     hosts_in_row,
     judge_row,
 )
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import Site
 from blackstart.errors import describe_error
 from blackstart.model.results.host_comparison import STEP, HostComparison

@@ -15,7 +15,7 @@ from traceback import format_exception
 from typing import Any
 
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.terms import DrillObserver, Note
+from blackstart.drills.safety.options import DrillObserver, Note
 from blackstart.errors import BlackstartError, JournalError, describe_error
 from blackstart.model.results.reasons import Reason
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict, worst

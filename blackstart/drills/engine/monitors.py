@@ -11,7 +11,7 @@ from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.silences import Silences
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import HostRecord
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import Site
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from blackstart.drills.safety.terms import DrillObserver
+from blackstart.drills.safety.options import DrillObserver
 from blackstart.drivers.base import Clock
 from blackstart.model.values.durations import format_duration
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from blackstart.drills.engine.floating import Request
+from blackstart.drills.engine.floating_addresses import Request
 from blackstart.drivers.base import Site
 from blackstart.model.outages.samples import Series
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage

@@ -41,8 +41,8 @@ from blackstart.drills.safety.guards.consent import NothingOpen, describe_open_f
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.open_drills import register_open_drill
-from blackstart.drills.safety.place import user_at_host
-from blackstart.drills.safety.terms import Note, NoteKind, Terms
+from blackstart.drills.safety.options import Note, NoteKind, Terms
+from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.model.faults import strength

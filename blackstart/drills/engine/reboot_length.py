@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import pairwise
 
 from blackstart.drills.faults.nas_servers import NFS_UNITS, SMB_UNITS
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.model.faults.parameters import DURATION
 from blackstart.model.faults.strength import RealEvent, Requirement, duration_beyond

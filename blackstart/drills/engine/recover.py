@@ -24,15 +24,15 @@ from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.safety.journal import Entry, Journal
-from blackstart.drills.safety.lease import can_lock_site, hold_site_lock
 from blackstart.drills.safety.open_faults import (
     PUT_BACK,
     OpenFault,
     find_open_faults,
     unregister_closed_drills,
 )
+from blackstart.drills.safety.site_lock import can_lock_site, hold_site_lock
 from blackstart.drivers.base import Clock, Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, JournalError
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command

@@ -18,7 +18,7 @@ from blackstart.drills.faults.restore.judge import side_effects
 from blackstart.drills.faults.restore.status import describe_started
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.safety.open_faults import CLOSED
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import Site
 from blackstart.errors import JournalError, Unreachable, describe_error
 

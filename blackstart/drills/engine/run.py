@@ -22,7 +22,7 @@ from blackstart.drills.engine.clock import (
     SingleRetryClock,
 )
 from blackstart.drills.engine.consoles import Consoles
-from blackstart.drills.engine.floating import with_floating_addresses
+from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import score_forecast
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
 from blackstart.drills.engine.judging import InvariantEvaluator
@@ -60,7 +60,7 @@ from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.drills.safety.deadman import RETRY_S, Renewal
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.terms import Note, NoteKind, Terms
+from blackstart.drills.safety.options import Note, NoteKind, Terms
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.log import DrillLog
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.errors import DriverError, Refusal
 from blackstart.observe.monitors import alertmanager
 from blackstart.observe.monitors.client import parsing

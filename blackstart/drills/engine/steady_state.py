@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of

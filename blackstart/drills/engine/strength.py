@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from blackstart.drills.engine.reboot_length import with_reboot_requirements
 from blackstart.drills.faults.base import Fault, Realistic, Reversibility, Sparing, Tunable
 from blackstart.drills.safety.guards.open_writes import NoOpenWrites
-from blackstart.drills.safety.terms import AUTO, Terms
+from blackstart.drills.safety.options import AUTO, Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import UsageError
 from blackstart.model.faults.parameters import (

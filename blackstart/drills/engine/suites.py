@@ -9,7 +9,7 @@ from blackstart.drills.engine.clock import InterruptibleClock
 from blackstart.drills.engine.log import DrillLog
 from blackstart.drills.engine.reminder import Reminder
 from blackstart.drills.faults.base import Fault
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
 from blackstart.model.faults.table import kind_of

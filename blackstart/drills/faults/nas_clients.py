@@ -9,7 +9,7 @@ from typing import TypeVar
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import DURATION, PROTOCOLS
 from blackstart.model.faults.steps import Simulated

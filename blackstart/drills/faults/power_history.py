@@ -16,7 +16,7 @@ from blackstart.drills.faults.cold_start import manual_power_on_command, nodes_s
 from blackstart.drills.faults.reboot import read_boot
 from blackstart.drills.preconditions.power import advice_for
 from blackstart.drivers.base import PracticeUps, Site
-from blackstart.drivers.bounded import observe
+from blackstart.drivers.timeouts import observe
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.practice_ups import Course, Order, Traits
 from blackstart.model.outages.power_history import (
@@ -27,8 +27,8 @@ from blackstart.model.outages.power_history import (
 )
 from blackstart.model.outages.subjects import subject
 from blackstart.pace import paced
-from blackstart.predict.power.play import play
 from blackstart.predict.power.setup import build_power_setup
+from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import PowerSetup
 
 NOT_THE_RACK = (

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from blackstart.drills.preconditions.dependents import Reach
 from blackstart.drills.preconditions.problem import Effect, Problem
-from blackstart.drills.preconditions.reach import Reach
-from blackstart.drills.preconditions.work import CONSOLES
+from blackstart.drills.preconditions.running_work import CONSOLES
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import RunningTask

@@ -35,12 +35,12 @@ from blackstart.drills.safety.guards.consent import (
 )
 from blackstart.drills.safety.guards.etc_pve import EtcPveBackedUp
 from blackstart.drills.safety.guards.identity import GuestsAreMeant
+from blackstart.drills.safety.guards.maintenance import NothingAtWork, OnMains, StorageSound
 from blackstart.drills.safety.guards.open_writes import NoOpenWrites
 from blackstart.drills.safety.guards.path import OutOfBandProven, OwnPathSurvives
 from blackstart.drills.safety.guards.practised import Practised
 from blackstart.drills.safety.guards.redundancy import ClustersSurvive
 from blackstart.drills.safety.guards.undeclared import WithUndeclaredGuests
-from blackstart.drills.safety.guards.upkeep import NothingAtWork, OnMains, StorageSound
 from blackstart.drills.safety.guards.witness import Witnessed
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.site.document import did_you_mean

@@ -10,7 +10,7 @@ import json
 from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.drills.safety.place import (
+from blackstart.drills.safety.state_directory import (
     earlier_directories,
     read_shared,
     unwritable_state_message,

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.place import (
+from blackstart.drills.safety.state_directory import (
     read_shared,
     unwritable_state_message,
     user_at_host,

@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum
 from ipaddress import IPv4Address
 
-from blackstart.drivers.bounded import call_with_timeout
+from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected, TimedOut, UsageError
 from blackstart.model.network.dhcp_facts import LeaseTrial
 from blackstart.model.values.observed import Observed

@@ -13,7 +13,7 @@ from ipaddress import IPv4Address, IPv4Network
 from blackstart.drivers.dhcpd import values
 from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, Statement, parse_statements
-from blackstart.drivers.dhcpd.words import PARAMETERS
+from blackstart.drivers.dhcpd.keywords import PARAMETERS
 from blackstart.errors import Malformed
 from blackstart.model.network.dhcp_facts import AddressRange, HostEntry
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drivers.dhcpd import values
 from blackstart.drivers.dhcpd.grammar import Statement, parse_statements
-from blackstart.drivers.dhcpd.words import EXECUTABLE
+from blackstart.drivers.dhcpd.keywords import EXECUTABLE
 from blackstart.errors import Malformed
 from blackstart.model.network.dhcp_facts import FailoverState, HostEntry, Lease
 

@@ -17,11 +17,11 @@ from functools import partial
 from itertools import count
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.incus.host import SURPRISES, describe_parse_error, normalize_status
 from blackstart.drivers.sections import SectionOutput, ShellFile, run, shell_section
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.undo import START_BOUND_S
 from blackstart.model.hosts.survey import Domains, DomainSeen

@@ -16,8 +16,8 @@ from tempfile import TemporaryFile
 from typing import IO
 
 from blackstart.drivers.base import BackOn, PowerState
-from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.ipmi.session import IpmiResult, Login, Request
+from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import (
     NotOffered,
     Rejected,

@@ -9,7 +9,6 @@ from datetime import datetime
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.libvirt.guests import addresses_seen_by_host, read_domain
 from blackstart.drivers.libvirt.hooks import hook_path, hooks_section, parse_hooks
 from blackstart.drivers.libvirt.needs import (
@@ -22,6 +21,7 @@ from blackstart.drivers.libvirt.needs import (
     strip_definitions,
 )
 from blackstart.drivers.sections import Section, SectionOutput, ShellFile, run, shell_section
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains, DomainSeen
 from blackstart.model.hypervisors.domain_needs import DomainRequirement

@@ -23,9 +23,9 @@ from functools import cache, partial
 from itertools import count
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.sections import Section, SectionOutput, run, shell_section
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.undo import START_BOUND_S
 from blackstart.model.hypervisors.guest_ids import (

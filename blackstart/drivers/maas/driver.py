@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
-from blackstart.drivers.bounded import gather
-from blackstart.drivers.maas import answers
+from blackstart.drivers.maas import responses
 from blackstart.drivers.maas.api import CALL_S, NO_SUCH_ENDPOINT, MaasApi
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.network.maas_facts import (
     BootImage,
@@ -85,8 +85,8 @@ class Maas:
         ask = self._api.get
         first = gather(
             {
-                VERSION: lambda: answers.parse_version(ask(VERSION)),
-                WHOAMI: lambda: answers.parse_is_administrator(ask("users/", op="whoami")),
+                VERSION: lambda: responses.parse_version(ask(VERSION)),
+                WHOAMI: lambda: responses.parse_is_administrator(ask("users/", op="whoami")),
             },
             workers=WORKERS,
             timeout_s=CALL_S + 1,
@@ -119,7 +119,7 @@ class Maas:
 
     def controllers(self) -> tuple[RackController, ...]:
         """Return the rack controllers with their services. Raises ``DriverError``."""
-        return self._get_and_parse(RACKS, answers.parse_rack_controllers)
+        return self._get_and_parse(RACKS, responses.parse_rack_controllers)
 
     def start_import(self) -> None:
         """Start an import of boot images. Raises ``DriverError``.
@@ -137,7 +137,7 @@ class Maas:
 
         MAAS tests a database lock, which a poll may never find held.
         """
-        return answers.parse_boolean(self._api.get("boot-resources/", op="is_importing"))
+        return responses.parse_boolean(self._api.get("boot-resources/", op="is_importing"))
 
     def last_import_id(self) -> int:
         """Return the id of the event for the start of the last import, or 0 if there is none.
@@ -162,21 +162,21 @@ class Maas:
         return {
             HELD: lambda: self._fetch_reservations(version),
             NODES: self._fetch_nodes,
-            SUBNETS: lambda: self._get_and_parse(SUBNETS, answers.parse_subnets),
+            SUBNETS: lambda: self._get_and_parse(SUBNETS, responses.parse_subnets),
             RANGES: self._fetch_dynamic_ranges,
-            DNS: lambda: answers.parse_dns_records(ask("dnsresources/", all="true")),
-            DOMAINS: lambda: self._get_and_parse(DOMAINS, answers.parse_domains),
+            DNS: lambda: responses.parse_dns_records(ask("dnsresources/", all="true")),
+            DOMAINS: lambda: self._get_and_parse(DOMAINS, responses.parse_domains),
             RACKS: self.controllers,
             IMAGES: self._fetch_images,
             IMPORTING: self.is_importing,
-            SYNC: lambda: answers.parse_boolean(
+            SYNC: lambda: responses.parse_boolean(
                 ask("maas/", op="get_config", name="boot_images_auto_import")
             ),
             LOG: self._fetch_recent_events,
         }
 
     def _fetch_recent_events(self) -> tuple[MaasEvent, ...]:
-        return answers.parse_events(
+        return responses.parse_events(
             self._api.get("events/", op="query", level="DEBUG", limit=EVENTS)
         )
 
@@ -191,7 +191,7 @@ class Maas:
         series = version.value.series if version.value else None
         held = () if series in WITHOUT_RESERVED_IPS else self._fetch_reserved_ips(series)
         answer = self._api.get("ipaddresses/", all="true")
-        return held + answers.parse_ip_addresses(answer, f"maas GET {IP_ADDRESSES}")
+        return held + responses.parse_ip_addresses(answer, f"maas GET {IP_ADDRESSES}")
 
     def _fetch_reserved_ips(self, series: str | None) -> tuple[Reservation, ...]:
         """Fetch ``reservedips/`` (MAAS 3.6 and later), tolerating 404 if the version is unknown."""
@@ -201,27 +201,28 @@ class Maas:
             if series is None and str(error).startswith(f"404 {NO_SUCH_ENDPOINT}"):
                 return ()
             raise
-        return answers.parse_reserved_ips(answer, f"maas GET {RESERVED_IPS}")
+        return responses.parse_reserved_ips(answer, f"maas GET {RESERVED_IPS}")
 
     def _fetch_nodes(self) -> tuple[MaasNode, ...]:
-        return self._get_and_parse("machines/", answers.parse_machines) + self._get_and_parse(
-            "devices/", answers.parse_devices
+        return self._get_and_parse("machines/", responses.parse_machines) + self._get_and_parse(
+            "devices/", responses.parse_devices
         )
 
     def _fetch_dynamic_ranges(self) -> tuple[DynamicRange, ...]:
         """Fetch the dynamic ranges of every subnet."""
         return tuple(
             found
-            for subnet in self._get_and_parse(SUBNETS, answers.parse_subnets)
-            for found in answers.parse_dynamic_ranges(
+            for subnet in self._get_and_parse(SUBNETS, responses.parse_subnets)
+            for found in responses.parse_dynamic_ranges(
                 subnet.id, self._api.get(f"subnets/{subnet.id}/", op="reserved_ip_ranges")
             )
         )
 
     def _fetch_images(self) -> tuple[BootImage, ...]:
-        ids = self._get_and_parse("boot-resources/", answers.parse_image_ids)
+        ids = self._get_and_parse("boot-resources/", responses.parse_image_ids)
         return tuple(
-            self._get_and_parse(f"boot-resources/{number}/", answers.parse_image) for number in ids
+            self._get_and_parse(f"boot-resources/{number}/", responses.parse_image)
+            for number in ids
         )
 
 
@@ -266,4 +267,4 @@ def _with_hostnames(
     """Add host names to the reservations, if the nodes could be read."""
     if held.value is None or nodes.value is None:
         return held
-    return Observed(source=held.source, value=answers.add_hostnames(held.value, nodes.value))
+    return Observed(source=held.source, value=responses.add_hostnames(held.value, nodes.value))

@@ -1,4 +1,4 @@
 """The driver for the Proxmox VE API.
 
-``questions`` has the requests, ``answers`` parses the responses, and ``api`` is the HTTP client.
+``queries`` has the requests, ``responses`` parses the responses, and ``api`` is the HTTP client.
 """

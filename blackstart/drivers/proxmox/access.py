@@ -17,10 +17,10 @@ from functools import cache, partial
 from posixpath import dirname
 from typing import Any, TypeVar
 
-from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.answers import Json
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import ROOT
+from blackstart.drivers.proxmox.responses import Json
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.proxmox_privileges import (
     NO_ACCESS,
@@ -50,7 +50,7 @@ def fetch_cluster_status(api: Client) -> list[Json]:
     A standalone node answers only for itself, so each of two such nodes lacks the other. Raises
     ``Rejected`` if a declared node is not a member, and other ``DriverError``s from the request.
     """
-    status = answers.require_object_list(api.get(STATUS), STATUS)
+    status = responses.require_object_list(api.get(STATUS), STATUS)
     members = {str(it.get("name")) for it in status if it.get("type") == "node"}
     strangers = sorted(set(api.nodes) - members)
     if members and strangers:
@@ -69,7 +69,7 @@ def fetch_privileges(api: Client, path: str, *, below: bool = False) -> tuple[st
     """
     if api.who == ROOT:
         return tuple(sorted(PRIVILEGES))
-    granted = answers.require_object(api.get("access/permissions", path=path), path).get(path)
+    granted = responses.require_object(api.get("access/permissions", path=path), path).get(path)
     if not isinstance(granted, dict):
         return ()
     return tuple(sorted(name for name, down in granted.items() if not below or str(down) == "1"))
@@ -88,7 +88,7 @@ def request_as_fact(api: Client, source: str, ask: Callable[[], T]) -> Observed[
     A response that violates the vendor's schema becomes the fact's error too.
     """
     try:
-        with answers.reject_malformed(source):
+        with responses.reject_malformed(source):
             return Observed(source=source, value=ask())
     except DriverError as error:
         why = append_grant_command(api, str(error))
@@ -168,7 +168,7 @@ def _guest_agent_need(release: str) -> Need:
 
 def fetch_version(api: Client) -> str:
     """Return the node's version, which needs no privilege. Raises ``DriverError``."""
-    return str(answers.require_object(api.get("version"), "version").get("version"))
+    return str(responses.require_object(api.get("version"), "version").get("version"))
 
 
 def missing_permissions(granted: Mapping[str, Any], wanted: Iterable[Need]) -> tuple[Need, ...]:
@@ -187,7 +187,7 @@ def fetch_missing_permissions(api: Client, release: str) -> tuple[Need, ...]:
     """Return the read permissions that the token lacks. Raises ``DriverError``."""
     if api.who == ROOT:
         return ()
-    granted = answers.require_object(api.get(PERMISSIONS), PERMISSIONS)
+    granted = responses.require_object(api.get(PERMISSIONS), PERMISSIONS)
     return missing_permissions(granted, required_permissions(release))
 
 
@@ -215,11 +215,11 @@ class Rights:
     @classmethod
     def fetch(cls, api: Client) -> Rights:
         """Fetch the token's current privileges and the access list. Raises ``DriverError``."""
-        granted = answers.require_object(api.get(PERMISSIONS), PERMISSIONS)
+        granted = responses.require_object(api.get(PERMISSIONS), PERMISSIONS)
         entries = (
             ()
             if missing_permissions(granted, (_ENTRIES,))
-            else answers.require_object_list(api.get(ACL), ACL)
+            else responses.require_object_list(api.get(ACL), ACL)
         )
         return cls(api.who, granted, tuple(entries))
 

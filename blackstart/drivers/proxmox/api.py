@@ -24,7 +24,6 @@ from proxmoxer import ProxmoxResource, ResourceException
 from proxmoxer.backends.https import Backend
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ReadTimeoutError
 
-from blackstart.drivers.bounded import call_with_timeout, combine_errors, first_success
 from blackstart.drivers.https import (
     TooLarge,
     Trust,
@@ -37,6 +36,7 @@ from blackstart.drivers.https import (
     validate_header_secret,
 )
 from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.timeouts import call_with_timeout, combine_errors, first_success
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.pace import paced
 

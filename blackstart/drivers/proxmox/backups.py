@@ -9,12 +9,12 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import Clock
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox.access import request_as_fact
-from blackstart.drivers.proxmox.answers import redacted_config_strings
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import workers_for
-from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
+from blackstart.drivers.proxmox.queries import ProxmoxQuestions, Questions
+from blackstart.drivers.proxmox.responses import redacted_config_strings
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.proxmox_facts import StorageState, Volume
 from blackstart.model.hypervisors.restore_points import ArchivedConfig

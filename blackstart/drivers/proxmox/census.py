@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from blackstart.drivers.bounded import gather
-from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
     fetch_cluster_status,
     fetch_hidden_paths,
@@ -17,6 +16,7 @@ from blackstart.drivers.proxmox.access import (
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.cluster import HA, RESOURCES, parse_ha_status
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_survey import GuestSeen
@@ -60,7 +60,7 @@ def find_undeclared(api: Client, inventory: Inventory) -> Omitted:
             raise results[name]
     declared = {(guest.kind, guest.vmid) for guest in inventory.guests.values()}
     known = {f"/vms/{vmid}" for _, vmid in declared}
-    listed, _ = list_guests(answers.require_object_list(results["resources"], RESOURCES))
+    listed, _ = list_guests(responses.require_object_list(results["resources"], RESOURCES))
     wanted = [it for it in listed if it.node in api.nodes and (it.kind, it.vmid) not in declared]
     members = {str(it.get("name")) for it in results["status"] if it.get("type") == "node"}
     return Omitted(
@@ -82,9 +82,9 @@ def locate_guests(api: Client, inventory: Inventory) -> dict[str, str]:
 
 
 def _nodes_of_declared(answer: object, inventory: Inventory) -> dict[str, str]:
-    resources = answers.require_object_list(answer, RESOURCES)
-    with answers.reject_malformed(RESOURCES):
-        nodes = answers.parse_guest_nodes(resources)
+    resources = responses.require_object_list(answer, RESOURCES)
+    with responses.reject_malformed(RESOURCES):
+        nodes = responses.parse_guest_nodes(resources)
     members = proxmox_cluster_members(inventory)
     return {
         name: node
@@ -97,5 +97,5 @@ def _nodes_of_declared(answer: object, inventory: Inventory) -> dict[str, str]:
 def _ha_started_vmids(answer: object) -> frozenset[str]:
     if isinstance(answer, DriverError):
         raise answer
-    services = parse_ha_status(answers.require_object_list(answer, HA)).managed
+    services = parse_ha_status(responses.require_object_list(answer, HA)).managed
     return frozenset(str(it.vmid) for it in services if it.requested == "started")

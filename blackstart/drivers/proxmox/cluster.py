@@ -11,20 +11,20 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
     STATUS,
     fetch_cluster_status,
     request_as_fact,
     require_privilege,
 )
-from blackstart.drivers.proxmox.answers import (
+from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.pvesh import prefetch
+from blackstart.drivers.proxmox.responses import (
     Json,
     infer_storage_from_cluster,
     parse_shutdown_policy,
 )
-from blackstart.drivers.proxmox.api import Client
-from blackstart.drivers.proxmox.pvesh import prefetch
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.snapshots.facts import Observed
@@ -63,15 +63,15 @@ class ProxmoxCluster:
 
     def quorate(self) -> Observed[bool]:
         """Return whether the part of the cluster that answers has quorum."""
-        return self._from_cluster_status(answers.parse_quorate)
+        return self._from_cluster_status(responses.parse_quorate)
 
     def online(self) -> Observed[tuple[str, ...]]:
         """Return the names of the online nodes; an empty list counts as unknown."""
-        return self._from_cluster_status(lambda status: answers.online_nodes(status) or None)
+        return self._from_cluster_status(lambda status: responses.online_nodes(status) or None)
 
     def is_standalone(self) -> Observed[bool]:
         """Return whether this is a single node without a cluster."""
-        return self._from_cluster_status(answers.parse_standalone)
+        return self._from_cluster_status(responses.parse_standalone)
 
     def running_tasks(self) -> Observed[tuple[RunningTask, ...]]:
         """Return the unfinished tasks of all nodes; unknown while a node is offline."""
@@ -92,7 +92,7 @@ class ProxmoxCluster:
         def fetch_tasks() -> tuple[RunningTask, ...]:
             require_privilege(self._api, "/nodes", "Sys.Audit")
             entries = [entry for entry in self._get_list("cluster/tasks") if "endtime" not in entry]
-            online = answers.online_nodes(fetch_cluster_status(self._api)) if entries else ()
+            online = responses.online_nodes(fetch_cluster_status(self._api)) if entries else ()
             return tuple(
                 task.model_copy(update={"target": self._fetch_target(task, entry.get("upid"))})
                 for entry, task in zip(entries, running_tasks(entries), strict=True)
@@ -133,7 +133,7 @@ class ProxmoxCluster:
             update: dict[str, Any] = {"replicas": None}
             prefetch(self._api, OPTIONS, REPLICATION)
             with suppress(DriverError):
-                options = answers.require_object(self._api.get(OPTIONS), OPTIONS)
+                options = responses.require_object(self._api.get(OPTIONS), OPTIONS)
                 update["shutdown_policy"] = parse_shutdown_policy(options)
             with suppress(DriverError):
                 update["replicas"] = parse_replicas(self._get_list(REPLICATION))
@@ -158,7 +158,7 @@ class ProxmoxCluster:
         path = f"nodes/{node}/storage"
         try:
             return parse_node_storage(
-                node, answers.require_object_list(self._api.get(path, enabled=1), path)
+                node, responses.require_object_list(self._api.get(path, enabled=1), path)
             )
         except (TimedOut, Unreachable):
             told = infer_storage_from_cluster(self._get_list(RESOURCES, type="storage"), node)
@@ -167,12 +167,12 @@ class ProxmoxCluster:
             return [Store(node=node, name=it.name, active=bool(it.active)) for it in told]
 
     def _get_list(self, path: str, **fields: Any) -> list[Json]:
-        return answers.require_object_list(self._api.get(path, **fields), path)
+        return responses.require_object_list(self._api.get(path, **fields), path)
 
     def _require_all_nodes_online(self) -> tuple[str, ...]:
         """Return the names of all nodes. Raises ``Rejected`` if one is offline."""
         status = fetch_cluster_status(self._api)
-        online = answers.online_nodes(status)
+        online = responses.online_nodes(status)
         away = {str(it.get("name")) for it in status if it.get("type") == "node"} - set(online)
         if away:
             raise Rejected(f"{STATUS} reports {', '.join(sorted(away))} as offline")
@@ -193,14 +193,16 @@ class ProxmoxCluster:
 def fetch_votes(api: Client) -> ClusterVotes:
     """Fetch the configured votes and links of each node, and the state of the quorum device."""
     prefetch(api, DEVICE, VOTES)
-    device = answers.parse_quorum_device(answers.require_object(api.get(DEVICE), DEVICE))
-    nodes = answers.require_object_list(api.get(VOTES), VOTES)
+    device = responses.parse_quorum_device(responses.require_object(api.get(DEVICE), DEVICE))
+    nodes = responses.require_object_list(api.get(VOTES), VOTES)
     return ClusterVotes(
-        nodes=answers.parse_votes(nodes), device=device, links=answers.parse_corosync_links(nodes)
+        nodes=responses.parse_votes(nodes),
+        device=device,
+        links=responses.parse_corosync_links(nodes),
     )
 
 
-@answers.reject_malformed(REPLICATION)
+@responses.reject_malformed(REPLICATION)
 def parse_replicas(jobs: Iterable[Json]) -> dict[int, str]:
     """Parse ``cluster/replication`` into a target node for each replicated guest."""
     return {int(job["guest"]): str(job["target"]) for job in jobs}
@@ -224,7 +226,7 @@ def parse_node_storage(node: str, entries: Iterable[Json]) -> list[Store]:
         Store(
             node=node,
             name=str(entry.get("storage")),
-            active=answers.parse_boolean(entry.get("active")),
+            active=responses.parse_boolean(entry.get("active")),
         )
         for entry in entries
     ]
@@ -269,7 +271,7 @@ def parse_ha_status(entries: Iterable[Json]) -> HighAvailability:
     )
 
 
-@answers.reject_malformed(RESOURCES)
+@responses.reject_malformed(RESOURCES)
 def parse_cluster_memory(entries: Iterable[Json]) -> Memory:
     """Parse the memory of nodes and guests from ``cluster/resources``.
 

@@ -6,8 +6,14 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
+from blackstart.drivers.endpoint_results import (
+    Question,
+    misconfigured_result,
+    reachable_result,
+    result_for_error,
+)
 from blackstart.drivers.hypervisor import Cluster, Connected, HypervisorDriver, Wires
-from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
     REBOOTS,
     SNIPPETS,
@@ -23,14 +29,8 @@ from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.proxmox.census import locate_guests
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
-from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.proxmox.pvesh import Pvesh
-from blackstart.drivers.reach import (
-    Question,
-    misconfigured_result,
-    reachable_result,
-    result_for_error,
-)
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, proxmox_cluster_members
@@ -206,11 +206,11 @@ def _is_needed(need: Need, inventory: Inventory) -> bool:
 def _responding_node(api: Client) -> str | None:
     """Return the name of the node that answered; ``None`` if the token may not see it."""
     try:
-        status = answers.require_object_list(api.get(STATUS), STATUS)
+        status = responses.require_object_list(api.get(STATUS), STATUS)
     except Rejected as error:
         if str(error).startswith("403"):
             return None
         raise
     return next(
-        (str(it.get("name")) for it in status if answers.parse_boolean(it.get("local"))), None
+        (str(it.get("name")) for it in status if responses.parse_boolean(it.get("local"))), None
     )

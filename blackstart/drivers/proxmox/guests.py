@@ -17,12 +17,12 @@ from dataclasses import dataclass
 from typing import Any, Literal, Protocol, TypeVar
 
 from blackstart.drivers.base import Clock
-from blackstart.drivers.bounded import gather
-from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import ONE_CLUSTER, append_grant_command
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.hypervisors.guest_tools import Kind
 from blackstart.model.results.cause import offline_node_cause
@@ -74,10 +74,10 @@ class _Cluster:
     """A snapshot of ``cluster/resources``: the state of each node and the node of each guest."""
 
     def __init__(self, api: Client) -> None:
-        resources = answers.require_object_list(api.get(RESOURCES), RESOURCES)
-        with answers.reject_malformed(RESOURCES):
-            self.nodes = answers.parse_node_states(resources)
-            self.places = answers.parse_guest_nodes(resources)
+        resources = responses.require_object_list(api.get(RESOURCES), RESOURCES)
+        with responses.reject_malformed(RESOURCES):
+            self.nodes = responses.parse_node_states(resources)
+            self.places = responses.parse_guest_nodes(resources)
 
 
 class GuestReader:
@@ -122,14 +122,14 @@ class GuestReader:
         prefetch(self._api, *(f"{place.path}/{it}" for it in ("status/current", "config", inside)))
         status = self._fetch_fact(place, "status/current", _parse_status)
         config = self._fetch_fact(
-            place, "config", lambda answer: answers.require_object(answer, "config")
+            place, "config", lambda answer: responses.require_object(answer, "config")
         )
         booted, interfaces = self._boot_state_and_addresses(place, guest, status)
         return GuestFacts(
             node=self._node_fact(place, guest, status),
             status=status,
-            onboot=_derive_fact(config, answers.starts_on_boot),
-            config=_derive_fact(config, answers.redacted_config_strings),
+            onboot=_derive_fact(config, responses.starts_on_boot),
+            config=_derive_fact(config, responses.redacted_config_strings),
             booted=booted,
             interfaces=interfaces,
         )
@@ -153,7 +153,7 @@ class GuestReader:
                 if subject in self._silent:
                     raise self._silent[subject]
             answer = self._api.get(path)
-            with answers.reject_malformed(what):
+            with responses.reject_malformed(what):
                 return Observed(source=source, value=read(answer))
         except Unreachable as error:
             self._silent[place.node] = error
@@ -175,10 +175,10 @@ class GuestReader:
         """
         if guest.kind == "qemu":
             seen = self._fetch_fact(
-                place, "agent/network-get-interfaces", answers.parse_agent_interfaces
+                place, "agent/network-get-interfaces", responses.parse_agent_interfaces
             )
             return _booted_from_agent(seen), seen
-        seen = self._fetch_fact(place, "interfaces", answers.parse_container_interfaces)
+        seen = self._fetch_fact(place, "interfaces", responses.parse_container_interfaces)
         if status.value == "stopped":
             return Observed[bool](source=status.source, value=False), seen
         return _derive_fact(seen, lambda macs: any(macs.values())), seen
@@ -196,7 +196,7 @@ class GuestReader:
 
 
 def _parse_status(answer: object) -> str:
-    status = answers.require_object(answer, "status/current").get("status")
+    status = responses.require_object(answer, "status/current").get("status")
     if status not in ("running", "stopped"):
         raise Rejected(f"status/current reports the unexpected status {status!r}")
     return str(status)
@@ -262,7 +262,7 @@ class ProxmoxGuests:
         paths = (f"nodes/{node}/{it.kind}/{it.vmid}/status/current" for it in near)
         prefetch(self._api, RESOURCES, *paths)
         current = self._fetch_current_status(guest)
-        with answers.reject_malformed(f"status/current of {guest}"):
+        with responses.reject_malformed(f"status/current of {guest}"):
             return str(current["status"])
 
     def start(self, guest: str, *, timeout_s: float) -> str:
@@ -292,7 +292,7 @@ class ProxmoxGuests:
 
     def uptime_and_memory(self, guest: str) -> Vitals:
         """Return a guest's uptime and memory use, from its node. Raises ``DriverError``."""
-        return answers.parse_vitals(self._fetch_current_status(guest), guest)
+        return responses.parse_vitals(self._fetch_current_status(guest), guest)
 
     def has_finished_autostart(self, node: str, since_wall: float) -> bool:
         """Return whether a ``startall`` task that began on the node since then has ended.
@@ -300,10 +300,10 @@ class ProxmoxGuests:
         The time is compared with the node's own clock. Raises ``DriverError``.
         """
         path = f"nodes/{node}/tasks"
-        tasks = answers.require_object_list(
+        tasks = responses.require_object_list(
             self._api.get(path, typefilter="startall", source="all", limit=TASKS_LOOKED_AT), path
         )
-        with answers.reject_malformed(path):
+        with responses.reject_malformed(path):
             return any(
                 task.get("type") == "startall"
                 and float(task.get("starttime", 0)) >= since_wall
@@ -317,10 +317,10 @@ class ProxmoxGuests:
         except KeyError:
             raise Rejected(f"{name}: the inventory has no guest with this name") from None
 
-    def _fetch_current_status(self, name: str) -> answers.Json:
+    def _fetch_current_status(self, name: str) -> responses.Json:
         reader = GuestReader(self._api)
         path = f"{reader.locate(self._declared_guest(name)).path}/status/current"
-        return answers.require_object(self._api.get(path), path)
+        return responses.require_object(self._api.get(path), path)
 
     def _run_guest_task(self, name: str, act: Act, timeout_s: float, **fields: Any) -> str:
         deadline = self._clock.monotonic() + timeout_s
@@ -334,7 +334,7 @@ class ProxmoxGuests:
         )
         if exitstatus is None:
             raise TimedOut(f"{name}: the {act} task timed out after {timeout_s:.0f} s ({upid})")
-        if not answers.is_task_success(exitstatus):
+        if not responses.is_task_success(exitstatus):
             raise Rejected(f"{name}: {act} failed: {exitstatus}")
         return exitstatus
 
@@ -344,7 +344,7 @@ class ProxmoxGuests:
         if len(parts) < 3 or parts[0] != "UPID":
             raise Rejected(f"Proxmox VE started no task: its response was {upid!r}")
         try:
-            task = answers.require_object(
+            task = responses.require_object(
                 self._api.get(f"nodes/{parts[1]}/tasks/{upid}/status"), upid
             )
         except (Unreachable, TimedOut):

@@ -22,8 +22,8 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.bounded import combine_errors, gather
 from blackstart.drivers.proxmox.api import READ_S, Client, node_in_path
+from blackstart.drivers.timeouts import combine_errors, gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.results.cause import Cause, needs_root_cause
 from blackstart.pace import paced

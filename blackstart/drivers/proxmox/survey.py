@@ -11,8 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal, TypeVar
 
-from blackstart.drivers.bounded import gather
-from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
     ACL,
     fetch_hidden_paths,
@@ -20,10 +19,11 @@ from blackstart.drivers.proxmox.access import (
     grant_all_command,
     request_as_fact,
 )
-from blackstart.drivers.proxmox.answers import Json, parse_backup_job, parse_guest_rows
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
+from blackstart.drivers.proxmox.responses import Json, parse_backup_job, parse_guest_rows
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxGuest
 from blackstart.model.hypervisors.proxmox_survey import (
@@ -63,20 +63,20 @@ def survey(api: Client) -> Survey:
     Raises ``Unreachable`` or ``TimedOut`` if there is no response.
     """
     prefetch(api, "version", STATUS, "nodes", RESOURCES)
-    version = str(answers.require_object(api.get("version"), "version").get("version", "unknown"))
+    version = str(responses.require_object(api.get("version"), "version").get("version", "unknown"))
     lacked = fetch_missing_permissions(api, version)
     if lacked:
         words = "; ".join(need.describe for need in lacked)
         fix = grant_all_command(api)
         raise Rejected(f"the API token cannot see the whole cluster: it lacks {words}; run: {fix}")
-    status = answers.require_object_list(api.get(STATUS), STATUS)
-    members = _parse_nodes(status, answers.require_object_list(api.get("nodes"), "nodes"))
-    entries = answers.require_object_list(api.get(RESOURCES), RESOURCES)
+    status = responses.require_object_list(api.get(STATUS), STATUS)
+    members = _parse_nodes(status, responses.require_object_list(api.get("nodes"), "nodes"))
+    entries = responses.require_object_list(api.get(RESOURCES), RESOURCES)
     listed, templates = list_guests(entries)
     guests = read_guests(api, listed)
     vmids = {guest.vmid for guest in guests}
     templates += tuple(guest.vmid for guest in listed if guest.vmid not in vmids)
-    with answers.reject_malformed(RESOURCES):
+    with responses.reject_malformed(RESOURCES):
         rows = [row for row in parse_guest_rows(entries) if row.vmid in vmids]
     rest = _read_cluster_settings(api, [node.name for node in members if node.online], rows)
     return Survey(
@@ -92,7 +92,7 @@ def survey(api: Client) -> Survey:
 
 def list_guests(resources: Iterable[Json]) -> tuple[list[ListedGuest], tuple[int, ...]]:
     """Return the guests in ``cluster/resources``, and the vmids of its templates."""
-    with answers.reject_malformed(RESOURCES):
+    with responses.reject_malformed(RESOURCES):
         listed = [_parse_listed_guest(entry) for entry in resources if _is_guest(entry)]
     templates = sorted(guest.vmid for guest, template in listed if template)
     return [guest for guest, template in listed if not template], tuple(templates)
@@ -111,8 +111,8 @@ def _parse_nodes(status: Iterable[Json], listed: Iterable[Json]) -> tuple[NodeSe
         NodeSeen(
             name=str(it["name"]),
             address=str(it["ip"]) if it.get("ip") else None,
-            online=answers.parse_boolean(it.get("online")),
-            local=answers.parse_boolean(it.get("local")),
+            online=responses.parse_boolean(it.get("online")),
+            local=responses.parse_boolean(it.get("local")),
             fingerprint=str(pins[str(it["name"])]) if pins.get(str(it["name"])) else None,
         )
         for it in status
@@ -130,7 +130,7 @@ def _parse_listed_guest(entry: Json) -> tuple[ListedGuest, bool]:
     kind: Literal["qemu", "lxc"] = "lxc" if entry["type"] == "lxc" else "qemu"
     name = str(entry.get("name") or "")  # guests of an offline node have none
     listed = ListedGuest(kind, int(entry["vmid"]), str(entry["node"]), name)
-    return listed, answers.parse_boolean(entry.get("template"))
+    return listed, responses.parse_boolean(entry.get("template"))
 
 
 def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, ...]:
@@ -144,7 +144,7 @@ def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, 
     calls = {vmid: partial(reader.read, guest) for vmid, guest in sorted(by_vmid.items())}
     facts = gather(calls, workers=workers_for(api, WORKERS), timeout_s=GUESTS_S)
     guests = (_describe_guest(by_vmid[vmid], answer) for vmid, answer in facts.items())
-    return tuple(guest for guest in guests if not answers.is_template(guest.facts.config.value))
+    return tuple(guest for guest in guests if not responses.is_template(guest.facts.config.value))
 
 
 def _configured_name(guest: ListedGuest, config: Mapping[str, str] | None) -> str:
@@ -173,25 +173,25 @@ def _read_cluster_settings(
     calls: dict[str, tuple[str, Callable[[Any], Any]]] = {
         "stores": (
             "storage",
-            lambda answer: _parse_storage(answers.require_object_list(answer, "storage")),
+            lambda answer: _parse_storage(responses.require_object_list(answer, "storage")),
         ),
         "backup_jobs": (
             jobs,
-            lambda answer: _parse_backup_jobs(answers.require_object_list(answer, jobs), rows),
+            lambda answer: _parse_backup_jobs(responses.require_object_list(answer, jobs), rows),
         ),
         "uncovered": (
             uncovered,
-            lambda answer: _parse_vmids(answers.require_object_list(answer, uncovered)),
+            lambda answer: _parse_vmids(responses.require_object_list(answer, uncovered)),
         ),
         "managed": (
             managed,
-            lambda answer: _parse_ha_resources(answers.require_object_list(answer, managed)),
+            lambda answer: _parse_ha_resources(responses.require_object_list(answer, managed)),
         ),
     }
     if domain:
         calls["domain"] = (
             domain,
-            lambda answer: _parse_search_domain(answers.require_object(answer, domain)),
+            lambda answer: _parse_search_domain(responses.require_object(answer, domain)),
         )
     found = gather(
         {key: partial(_get_as_fact, api, path, read) for key, (path, read) in calls.items()},
@@ -212,7 +212,7 @@ def _get_as_fact(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T
     source = f"api GET {path}"
     try:
         answer = api.get(path)
-        with answers.reject_malformed(path):
+        with responses.reject_malformed(path):
             return Observed(source=source, value=read(answer))
     except DriverError as error:
         return Observed(source=source, error=str(error))

@@ -20,17 +20,17 @@ from paramiko import Channel
 from paramiko.ssh_exception import SSHException
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.bounded import (
-    TIMEOUT_EXITS,
-    Abandoned,
-    call_with_timeout,
-    with_remote_timeout,
-)
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.ssh.connection import SshTarget, to_driver_error, unreachable_cause
 from blackstart.drivers.ssh.exchange import run_on_channel
 from blackstart.drivers.ssh.link import Link
 from blackstart.drivers.sudo import STARTED, Privilege
+from blackstart.drivers.timeouts import (
+    TIMEOUT_EXITS,
+    Abandoned,
+    call_with_timeout,
+    with_remote_timeout,
+)
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.site.without_ssh import WITHOUT_SSH, ssh_none_cause
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from blackstart.drivers.switches.base import Switch
-from blackstart.drivers.switches.by_hand import ManualSwitch
 from blackstart.drivers.switches.commands import CommandSwitch
 from blackstart.drivers.switches.fence import FenceSwitch
+from blackstart.drivers.switches.manual import ManualSwitch
 from blackstart.drivers.switches.shelly import ShellySwitch
 from blackstart.drivers.switches.tasmota import TasmotaSwitch
 from blackstart.model.site.power_switch import PowerSwitch

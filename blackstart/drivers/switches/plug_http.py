@@ -9,8 +9,8 @@ import requests
 import urllib3
 from requests.auth import AuthBase
 
-from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.https import Bounds, HttpResponse, limit_response_size, to_driver_error
+from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected
 from blackstart.pace import paced
 

@@ -119,7 +119,7 @@ class Change(Record):
 
 
 class Edit(Record):
-    """One setting that a fix changes in the power setup; see ``blackstart.predict.power.remedies``."""
+    """One setting that a fix changes in the power setup; see ``blackstart.predict.power.fixes``."""
 
     part: Literal["supply", "machine", "monitor", "network"]
     name: str

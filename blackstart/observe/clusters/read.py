@@ -8,8 +8,8 @@ from functools import cached_property, partial
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import ClusterViews, CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_shell import HypervisorRunner
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory

@@ -7,12 +7,12 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather_with_fallbacks
+from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.model.hosts.ups_status import ups_queries
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.model.snapshots.precondition_facts import Activity
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.observe.collect.upkeep import TIMEOUT_S
+from blackstart.observe.collect.maintenance import TIMEOUT_S
 
 BATCH_TIMEOUT_S = 2 * TIMEOUT_S
 _NOT_READ: Observed[Any] = Observed(source="api", value=())

@@ -7,11 +7,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisor import Wires
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.proxmox.census import find_undeclared
 from blackstart.drivers.proxmox.driver import create_client
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.guest_address import Known, Shown, address_of

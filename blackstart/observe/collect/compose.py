@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import run, shell_section
+from blackstart.drivers.timeouts import observe
 from blackstart.errors import DriverError
 from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.model.site.inventory import ComposeProject

@@ -12,8 +12,8 @@ import shlex
 from collections.abc import Sequence
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
+from blackstart.drivers.timeouts import observe
 from blackstart.model.site.inventory import Backup
 from blackstart.model.snapshots.readiness import PveConfigBackup
 from blackstart.model.values.observed import Observed

@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.dhcpd.conf import Configuration, read_configuration
 from blackstart.drivers.dhcpd.files import File, Files
 from blackstart.drivers.dhcpd.leases import LeaseFile, read_leases
@@ -26,6 +25,7 @@ from blackstart.drivers.sections import (
     run_section,
     shell_section,
 )
+from blackstart.drivers.timeouts import observe
 from blackstart.errors import DriverError, Malformed, Rejected
 from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.model.values.observed import Observed, unknown_fact, unknown_record

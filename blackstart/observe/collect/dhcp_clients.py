@@ -10,8 +10,8 @@ from functools import partial
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import ShellFile
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.network.dhcp_clients import HostAddresses, LeaseLoss, NicAddress
 from blackstart.model.outages.subjects import AT_ONCE

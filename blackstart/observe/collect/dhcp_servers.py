@@ -16,13 +16,13 @@ from ipaddress import IPv4Address
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.dhcpd import adguard, kea
 from blackstart.drivers.dhcpd.conf import Configuration
 from blackstart.drivers.dhcpd.dnsmasq import arguments_as_config, read_dnsmasq, read_dnsmasq_leases
 from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.kea import read_kea, read_kea_leases
 from blackstart.drivers.sections import Section, ShellFile, run_section, shell_section
+from blackstart.drivers.timeouts import observe
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.network.dhcp_facts import DhcpFacts, Lease
 from blackstart.model.values.ip_addresses import family

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from blackstart.drivers.base import CertificateLook, K3sApi
-from blackstart.drivers.bounded import gather_with_fallbacks, observe
+from blackstart.drivers.timeouts import gather_with_fallbacks, observe
 from blackstart.errors import DriverError
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sServer
 from blackstart.model.values.observed import unknown_fact

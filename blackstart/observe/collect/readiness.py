@@ -8,10 +8,10 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner, PowerControl
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.switches.base import Switch
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_ids import nodes_with_api, proxmox_cluster_members
 from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start

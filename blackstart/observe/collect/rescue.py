@@ -11,7 +11,6 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import (
     SectionOutput,
     program_section,
@@ -19,6 +18,7 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
+from blackstart.drivers.timeouts import observe
 from blackstart.model.hypervisors.guest_tools import ROWS
 from blackstart.model.snapshots.facts import Observed
 from blackstart.pace import paced

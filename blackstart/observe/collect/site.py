@@ -20,8 +20,8 @@ from blackstart.drivers.base import (
     NameLookup,
     OfferLook,
 )
-from blackstart.drivers.bounded import Part, gather, gather_with_fallbacks
 from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.timeouts import Part, gather, gather_with_fallbacks
 from blackstart.errors import DriverError
 from blackstart.model.hosts.mount_probe import AUTOMOUNT_RETRY_S
 from blackstart.model.network.address_rows import non_maas_dhcp_servers
@@ -45,6 +45,12 @@ from blackstart.model.snapshots.k3s_facts import K3sFacts
 from blackstart.observe.collect.compose import collect_compose_project
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd
 from blackstart.observe.collect.dhcp_servers import collect_dhcp_servers
+from blackstart.observe.collect.dns_queries import (
+    PAUSE_S,
+    Round,
+    query_declared_names,
+    skipped_queries,
+)
 from blackstart.observe.collect.host.automounts import collect_after_automount
 from blackstart.observe.collect.host.state import (
     HostReading,
@@ -54,12 +60,6 @@ from blackstart.observe.collect.host.state import (
 )
 from blackstart.observe.collect.host.subject import derive_fact
 from blackstart.observe.collect.k3s import collect_k3s, unreadable_k3s
-from blackstart.observe.collect.name_round import (
-    PAUSE_S,
-    Round,
-    query_declared_names,
-    skipped_queries,
-)
 from blackstart.pace import paced
 
 WORKERS = 32

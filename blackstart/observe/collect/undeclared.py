@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.census import Census, FoundMount, undeclared_keys, with_census_additions

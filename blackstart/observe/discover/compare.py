@@ -13,7 +13,7 @@ from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.observe.discover.hosts import Hosts, ssh_section
 from blackstart.observe.discover.listeners import describe_closed_services, undeclared_ports
 from blackstart.observe.discover.naming import dump_yaml, one_line
-from blackstart.observe.discover.served import describe_podman_projects, suggest_service
+from blackstart.observe.discover.services import describe_podman_projects, suggest_service
 
 Entries = Mapping[str, Any]
 

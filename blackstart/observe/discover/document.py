@@ -19,14 +19,15 @@ from blackstart.model.hypervisors.proxmox_survey import BackupJob, Survey
 from blackstart.model.network.maas_facts import MaasNode
 from blackstart.model.site.sections import Domain, format_fingerprint
 from blackstart.model.values.observed import Observed
-from blackstart.observe.discover import domains, guests, machines, power, served
+from blackstart.observe.discover import domains, guests, machines, power
 from blackstart.observe.discover import members as nodes
-from blackstart.observe.discover.entrance import PROXMOX_PORT, Entrance
+from blackstart.observe.discover import services as served
+from blackstart.observe.discover.endpoints import PROXMOX_PORT, Entrance
 from blackstart.observe.discover.hosts import HostPlacement, Hosts, ssh_hypervisors, ssh_section
 from blackstart.observe.discover.maas_services import NO_SERVICES, MaasServices, render_dhcp_section
 from blackstart.observe.discover.members import Access
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
-from blackstart.observe.discover.unread import render_unread_comments
+from blackstart.observe.discover.unread_guests import render_unread_comments
 from blackstart.runtime.shipped import example_inventory_path
 
 # --- Comments about discovered things that have no entry in the inventory yet.

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from blackstart.model.site.inventory import Inventory, Service
 from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address, family
 from blackstart.observe.discover.hosts import HostFound, Hosts
-from blackstart.observe.discover.served import service_ports
+from blackstart.observe.discover.services import service_ports
 
 
 def undeclared_ports(name: str, host: HostFound, declared: Inventory) -> list[int]:

@@ -9,7 +9,7 @@ from typing import Any
 from blackstart.model.hypervisors.proxmox_survey import NodeSeen
 from blackstart.model.site.sections import format_fingerprint
 from blackstart.model.values.ip_addresses import family
-from blackstart.observe.discover.entrance import Entrance
+from blackstart.observe.discover.endpoints import Entrance
 from blackstart.observe.discover.hosts import NO_HOSTS, HostPlacement
 from blackstart.observe.discover.naming import dump_yaml, is_hostname, one_line
 

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.bounded import call_with_timeout, gather
+from blackstart.drivers.timeouts import call_with_timeout, gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.monitors import MonitorServer

@@ -10,7 +10,7 @@ from functools import partial
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.linux.cgroups import Location, locate
 from blackstart.linux.systemd import listed_units, parse_blocks, show_arguments

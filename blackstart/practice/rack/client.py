@@ -7,8 +7,8 @@ import socket
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
+from blackstart.practice.rack.directories import CONTROLLER_SOCKET
 from blackstart.practice.rack.errors import RackError
-from blackstart.practice.rack.home import CONTROLLER_SOCKET
 from blackstart.runtime.invocation import blackstart_command
 
 SHORT_S = 10.0

@@ -19,13 +19,13 @@ from pathlib import Path
 from aiohttp import web
 
 from blackstart.practice.rack import ipmi, redfish, ups_ports
+from blackstart.practice.rack.directories import CONTROLLER_SOCKET, Home
 from blackstart.practice.rack.disks import seed_hash
-from blackstart.practice.rack.doors import find_listening
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.home import CONTROLLER_SOCKET, Home
 from blackstart.practice.rack.image import Image
 from blackstart.practice.rack.power import MachinePower
 from blackstart.practice.rack.qemu_command import Boot
+from blackstart.practice.rack.reachability import find_listening
 from blackstart.practice.rack.topology import TOPOLOGIES, Topology
 from blackstart.practice.rack.ups import Ups
 

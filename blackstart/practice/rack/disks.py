@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 
 from blackstart.practice.rack import image, pki, seed
 from blackstart.practice.rack.command import run
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.image import Image
 from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.seed.base import data_uuid

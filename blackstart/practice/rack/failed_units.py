@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from blackstart.practice.rack import ssh
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.home import Home
 from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.topology import Machine, Topology
 from blackstart.runtime.invocation import blackstart_command

@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.practice.rack import chassis
-from blackstart.practice.rack.home import CONTROLLER_SOCKET, RUNTIME, Home
+from blackstart.practice.rack.directories import CONTROLLER_SOCKET, RUNTIME, Home
 from blackstart.practice.rack.redfish import USER
 from blackstart.practice.rack.topology import Machine, Topology
 

@@ -29,8 +29,8 @@ from blackstart.practice.rack import (
 )
 from blackstart.practice.rack.command import SYSTEM_PATH
 from blackstart.practice.rack.controller import Settings
+from blackstart.practice.rack.directories import CLONE, RUNTIME, Home, cache
 from blackstart.practice.rack.errors import HostError, MachineError, RackError
-from blackstart.practice.rack.home import CLONE, RUNTIME, Home, cache
 from blackstart.practice.rack.phases import Phases
 from blackstart.practice.rack.record import Process, Record
 from blackstart.practice.rack.topology import TOPOLOGIES, Topology

@@ -40,7 +40,7 @@ class RackLocation(Location):
     def boot_files(self) -> tuple[Path, Path] | None:
         """The kernel and initramfs of the rack's image, which has no boot loader."""
         from blackstart.practice.rack import image
-        from blackstart.practice.rack.home import cache
+        from blackstart.practice.rack.directories import cache
         from blackstart.practice.rack.topology import TOPOLOGIES
 
         name = image.content_hash(TOPOLOGIES[self._topology].packages)
@@ -69,7 +69,7 @@ class RackLocation(Location):
         built.
         """
         from blackstart.practice.rack import image
-        from blackstart.practice.rack.home import cache
+        from blackstart.practice.rack.directories import cache
         from blackstart.practice.rack.topology import TOPOLOGIES
 
         host.require_root()

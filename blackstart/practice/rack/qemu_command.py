@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.practice.rack.home import RUNTIME, Home, MachineFiles
+from blackstart.practice.rack.directories import RUNTIME, Home, MachineFiles
 from blackstart.practice.rack.image import Image
 from blackstart.practice.rack.network import tap_name
 from blackstart.practice.rack.topology import Machine

@@ -18,11 +18,11 @@ from urllib.parse import urlencode
 
 from blackstart.model.values.text import join_first
 from blackstart.practice.rack import client, record, ssh
-from blackstart.practice.rack.doors import readiness_ports
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.errors import MachineError
 from blackstart.practice.rack.failed_units import FailedUnits
-from blackstart.practice.rack.home import Home
 from blackstart.practice.rack.phases import Say
+from blackstart.practice.rack.reachability import readiness_ports
 from blackstart.practice.rack.topology import Guest, Machine, Topology
 from blackstart.runtime.invocation import blackstart_command
 

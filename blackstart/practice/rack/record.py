@@ -11,8 +11,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Literal
 
+from blackstart.practice.rack.directories import RUNTIME, Home
 from blackstart.practice.rack.errors import RackError
-from blackstart.practice.rack.home import RUNTIME, Home
 
 POLL_S = 0.05
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address
 
 from blackstart.practice.rack import enter, record
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.topology import Guest
 
 CONNECT_TIMEOUT_S = 10

@@ -13,8 +13,8 @@ from urllib.parse import urlencode
 
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.practice.rack import client, record, ssh
-from blackstart.practice.rack.doors import readiness_ports
 from blackstart.practice.rack.errors import HostError, RackError
+from blackstart.practice.rack.reachability import readiness_ports
 from blackstart.practice.rack.record import Record
 from blackstart.practice.rack.topology import TOPOLOGIES, Guest, Machine
 from blackstart.runtime.invocation import blackstart_command

@@ -17,8 +17,8 @@ from blackstart.model.faults.practice_ups import PATH, Order
 from blackstart.model.outages.power_history import check_history
 from blackstart.pace import paced
 from blackstart.practice.rack import ssh
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.home import Home
 from blackstart.practice.rack.redfish import RedfishError
 from blackstart.practice.rack.topology import UPS, Topology
 from blackstart.practice.rack.ups import Ups

@@ -10,7 +10,7 @@ from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
-from blackstart.practice.replay.known import CLUSTER
+from blackstart.practice.replay.known_names import CLUSTER
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.model import Claim, Drift, Key
 from blackstart.practice.replay.records import Drilled, Replayed, Verified

@@ -15,7 +15,7 @@ from blackstart.loader.file import (
     with_line_numbers,
 )
 from blackstart.model.site.document import did_you_mean
-from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.known_names import Known
 from blackstart.practice.replay.model import Drift, Incident
 from blackstart.practice.replay.rules import problems
 

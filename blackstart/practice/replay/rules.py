@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.site.document import Path, Problem, did_you_mean
-from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.known_names import Known
 from blackstart.practice.replay.model import Claim, Drift, Incident, Promise
 
 

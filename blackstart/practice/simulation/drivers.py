@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from blackstart.drivers.absent import WHY, NoClusterView
 from blackstart.drivers.base import BackOn, CommandResult, PowerState, Site
+from blackstart.drivers.null_drivers import WHY, NoClusterView
 from blackstart.drivers.power import PreferredPower
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.deadman import DeadMan

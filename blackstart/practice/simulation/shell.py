@@ -1,6 +1,6 @@
 """A shell for simulated hosts, which executes the commands that production code sends.
 
-``lines.py`` recognises the commands. Steps defined in a fault's module simulate themselves. This
+``command_patterns.py`` recognises the commands. Steps defined in a fault's module simulate themselves. This
 module implements the shared steps, and the queries about boots, guests and the cluster.
 """
 # ruff: noqa: ARG002 - all command handlers have the same signature
@@ -46,9 +46,7 @@ from blackstart.model.hypervisors.guest_ids import find_declared_guest, guest_id
 from blackstart.model.hypervisors.guest_tools import ROWS
 from blackstart.observe.collect.dhcp_clients import READ_CLIENT_LOG, READ_MAAS_BACKENDS
 from blackstart.practice.simulation import compose
-from blackstart.practice.simulation.host import SimulatedHost
-from blackstart.practice.simulation.leases import CLIENT, MANAGED, RENEW
-from blackstart.practice.simulation.lines import (
+from blackstart.practice.simulation.command_patterns import (
     Meaning,
     find_simulated_answer,
     parse_invocation_query,
@@ -60,6 +58,8 @@ from blackstart.practice.simulation.lines import (
     recognise_step,
     split_deadman_guard,
 )
+from blackstart.practice.simulation.host import SimulatedHost
+from blackstart.practice.simulation.leases import CLIENT, MANAGED, RENEW
 from blackstart.practice.simulation.oom import run_oom_command
 from blackstart.practice.simulation.plain_hosts import run_plain_host_command
 from blackstart.practice.simulation.world import SERVING, WATCHED_S, World

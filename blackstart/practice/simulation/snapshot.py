@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any, TypeVar
 
-from blackstart.drivers.absent import WHY
 from blackstart.drivers.base import Clock
+from blackstart.drivers.null_drivers import WHY
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.mount_probe import MountState
 from blackstart.model.hosts.open_writes import HostWrites, ServerQuery

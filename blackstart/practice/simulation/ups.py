@@ -13,8 +13,8 @@ from blackstart.model.faults.practice_ups import Course, Order
 from blackstart.model.outages.power_history import Change
 from blackstart.practice.simulation.snapshot import host_boot_facts, observed
 from blackstart.practice.simulation.world import TICK_S, World
-from blackstart.predict.power.play import play
 from blackstart.predict.power.setup import build_power_setup
+from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import Machine, PowerSetup
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from blackstart.drivers.base import Site
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-from blackstart.observe.collect.looking import FACTS, HOSTS, READINESS, require_snapshots
+from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS, require_snapshots
 from blackstart.predict.graph.builder import BootInputs, boot_inputs
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import call_with_timeout, gather
+from blackstart.drivers.timeouts import call_with_timeout, gather
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hypervisors.guest_ids import find_declared_guest, proxmox_cluster_members
 from blackstart.model.outages.impact import Disruption, impact

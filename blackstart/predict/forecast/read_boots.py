@@ -16,7 +16,6 @@ from statistics import median_low
 from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import (
     HIDDEN,
     LOGIN_S,
@@ -28,6 +27,7 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE

@@ -5,9 +5,9 @@ Entry point: ``forecast.site_forecast``, used by ``blackstart power`` and the po
 - ``collect``: read again those host facts that the forecast needs and that timed out.
 - ``readings``, ``setup``: turn the inventory and host facts into the records in ``topology``.
 - ``rules``: simulate a UPS, NUT and apcupsd. ``unknowns`` builds variants for unknown inputs.
-- ``play`` simulates one outage sequence (a "history"), and ``outlook`` all outage lengths.
-- ``remedies``: explain each problem and find a fix. ``model`` has the result records.
+- ``simulate`` simulates one outage sequence (a "history"), and ``outlook`` all outage lengths.
+- ``fixes``: explain each problem and find a fix. ``model`` has the result records.
 - ``forecast``: derive the verdict, the problems and the unproven items.
-- ``report``, ``picture``, ``page``: terminal and JSON, the SVG chart, the stored file and its HTML.
+- ``report``, ``timeline``, ``page``: terminal and JSON, the SVG chart, the stored file and its HTML.
 - ``faults``, ``ups_shutdown``: the faults ``power-history`` and ``ups-shutdown``.
 """

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from functools import partial
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import NOT_REACHED, SectionOutput
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE

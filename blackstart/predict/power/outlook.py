@@ -17,10 +17,10 @@ from blackstart.model.outages.power_history import (
     mains_return_event,
 )
 from blackstart.model.values.durations import format_duration_compact
+from blackstart.predict.power.fixes import CAUSES, Remedies
 from blackstart.predict.power.model import Edge, Losing, Need, Number, PowerOutlook, Race, Window
-from blackstart.predict.power.play import USUAL_PHASE, agreed_state_changes, simulate_sequence
-from blackstart.predict.power.remedies import CAUSES, Remedies
 from blackstart.predict.power.rules import Plan, Run, run
+from blackstart.predict.power.simulate import USUAL_PHASE, agreed_state_changes, simulate_sequence
 from blackstart.predict.power.topology import PowerSetup
 from blackstart.predict.power.unknowns import (
     Fact,
@@ -40,7 +40,7 @@ MOMENTS = 9
 
 
 def calculate_outlook(setup: PowerSetup) -> PowerOutlook:
-    """Calculate what a power failure would do to this site, consistently with ``play.py``."""
+    """Calculate what a power failure would do to this site, consistently with ``simulate.py``."""
     if not setup.supplies:
         return PowerOutlook()
     site = _OutlookBuilder(setup)

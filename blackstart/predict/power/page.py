@@ -11,7 +11,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 from blackstart.predict.power import report as text
 from blackstart.predict.power.forecast import PowerForecast, format_input_with_source
-from blackstart.predict.power.picture import draw_timeline
+from blackstart.predict.power.timeline import draw_timeline
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.ui import web
 

@@ -12,7 +12,6 @@ from dataclasses import replace
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import (
     HIDDEN,
     NotUnderstood,
@@ -21,6 +20,7 @@ from blackstart.drivers.sections import (
     max_duration_s,
     shell_section,
 )
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE

@@ -9,7 +9,7 @@ from typing import Any
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.model.site.inventory import Inventory

@@ -26,7 +26,6 @@ from requests.adapters import HTTPAdapter
 from requests.utils import get_environ_proxies
 from tenacity import Retrying, retry_if_exception, stop_after_attempt, wait_exponential
 
-from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.https import (
     CHUNK,
     allow_private_cas,
@@ -34,6 +33,7 @@ from blackstart.drivers.https import (
     root_cause,
     trust_store,
 )
+from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import DriverError, Rejected, TimedOut, Unproven, Unreachable, Untrusted
 from blackstart.pace import paced
 from blackstart.predict.upgrades.model import Package

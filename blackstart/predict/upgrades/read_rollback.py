@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import HIDDEN, SectionOutput, ShellFile, shell_section
+from blackstart.drivers.timeouts import observe
 from blackstart.model.values.observed import Observed
 from blackstart.predict.upgrades.rollback import BootMenu, Root
 

@@ -22,7 +22,7 @@ from blackstart.predict.forecast.expectation import Expectation
 from blackstart.predict.graph.cycles import BootDependencyCycle
 from blackstart.predict.graph.failures import Shared
 from blackstart.predict.graph.outlook import Outlook
-from blackstart.reports.boot_graph.words import (
+from blackstart.reports.boot_graph.labels import (
     count_problems,
     describe_cycle_effect,
     format_time_bound,

@@ -29,6 +29,13 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.graph.cycles import parts_that_never_start
 from blackstart.predict.graph.outlook import Outlook
+from blackstart.reports.boot_graph.labels import (
+    count_problems,
+    describe_cycle_effect,
+    format_time_bound,
+    provider_title,
+    title,
+)
 from blackstart.reports.boot_graph.layout import (
     BOX,
     CYCLE_HEAD,
@@ -46,13 +53,6 @@ from blackstart.reports.boot_graph.layout import (
     column_left_edge,
     connector_lines,
     layout,
-)
-from blackstart.reports.boot_graph.words import (
-    count_problems,
-    describe_cycle_effect,
-    format_time_bound,
-    provider_title,
-    title,
 )
 from blackstart.ui import style
 

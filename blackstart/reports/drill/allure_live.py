@@ -15,15 +15,15 @@ import allure_commons
 import pytest
 from allure_commons.model2 import TestResult
 
-from blackstart.drills.safety.terms import Note
+from blackstart.drills.safety.options import Note
 from blackstart.errors import BlackstartError
 from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.observe.suites.model import Outcome
-from blackstart.reports.drill import story
+from blackstart.reports.drill import allure_steps
+from blackstart.reports.drill.allure_steps import Step
 from blackstart.reports.drill.directory import Recorded, read_directory
-from blackstart.reports.drill.story import Step
 from blackstart.reports.drill.summary import Summary, summary_of
 
 JUDGING = "judge"
@@ -104,33 +104,36 @@ class AllureObserver:
             allure.attach(str(error), "No summary", allure.attachment_type.TEXT)
         else:
             _add_allure_labels(recorded, summary)
-            allure.dynamic.description_html(story.html_description(summary, directory))
+            allure.dynamic.description_html(allure_steps.html_description(summary, directory))
             if not allure_commons.plugin_manager.is_registered(_QUESTIONS_FIRST):
                 allure_commons.plugin_manager.register(_QUESTIONS_FIRST)
-            for step in (*story.question_steps(recorded, summary), *story.invariant_steps(summary)):
+            for step in (
+                *allure_steps.question_steps(recorded, summary),
+                *allure_steps.invariant_steps(summary),
+            ):
                 _report_step_to_allure(step)
-            differences = story.differences_as_csv(summary)
+            differences = allure_steps.differences_as_csv(summary)
             if differences is not None:
-                allure.attach(differences, story.DIFFERENCES, allure.attachment_type.CSV)
-        for item in story.list_attachments(directory):
+                allure.attach(differences, allure_steps.DIFFERENCES, allure.attachment_type.CSV)
+        for item in allure_steps.list_attachments(directory):
             suffix = item.path.suffix.removeprefix(".")
             allure.attach.file(str(item.path), item.name, item.mime, suffix)
 
 
 def _add_allure_labels(recorded: Recorded, summary: Summary) -> None:
-    allure.dynamic.epic(story.EPIC)
+    allure.dynamic.epic(allure_steps.EPIC)
     allure.dynamic.feature(summary.fault)
     allure.dynamic.story(summary.scenario.partition("[")[0])
-    allure.dynamic.label(story.DRILL_LABEL, summary.id)
+    allure.dynamic.label(allure_steps.DRILL_LABEL, summary.id)
     # Excluded from the identity by which Allure finds the same drill in past reports.
     allure.dynamic.parameter("fault", summary.fault, excluded=True)
-    for name, value in story.measured_parameters(recorded, summary).items():
+    for name, value in allure_steps.measured_parameters(recorded, summary).items():
         allure.dynamic.parameter(name, value, excluded=True)
     if summary.kind is not SiteKind.REAL:
-        allure.dynamic.title(story.title(summary))
+        allure.dynamic.title(allure_steps.title(summary))
         allure.dynamic.tag(summary.kind.value)
         # Included in the identity, so that each kind of site has its own trend.
-        allure.dynamic.parameter(story.WORLD, summary.kind.value)
+        allure.dynamic.parameter(allure_steps.WORLD, summary.kind.value)
 
 
 def _report_step_to_allure(step: Step) -> None:

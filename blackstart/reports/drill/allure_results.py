@@ -29,10 +29,10 @@ from allure_commons.utils import md5, represent
 from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.reports.drill import story
+from blackstart.reports.drill import allure_steps
+from blackstart.reports.drill.allure_steps import Step
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import list_causes
-from blackstart.reports.drill.story import Step
+from blackstart.reports.drill.key_points import list_causes
 from blackstart.reports.drill.summary import Summary, summary_of
 
 STATUS = {
@@ -85,7 +85,7 @@ def _read_result_file(path: Path) -> dict[str, Any]:
 def drill_of(result: Mapping[str, Any]) -> str | None:
     """Return the id of the drill that an Allure result belongs to; ``None`` for any other test."""
     for label in result.get("labels", []):
-        if label["name"] == story.DRILL_LABEL:
+        if label["name"] == allure_steps.DRILL_LABEL:
             return str(label["value"])
     return None
 
@@ -159,7 +159,7 @@ def write_result(directory: Path, results: Path) -> None:
     recorded = read_directory(directory)
     summary = summary_of(recorded)
     logger = AllureFileLogger(str(results))
-    result = TestResult(uuid=str(uuid.uuid4()), name=story.title(summary))
+    result = TestResult(uuid=str(uuid.uuid4()), name=allure_steps.title(summary))
     result.fullName = _allure_full_name(summary.test)
     result.testCaseId = md5(result.fullName)
     parameter = _test_parameter_id(summary.test)
@@ -168,7 +168,7 @@ def write_result(directory: Path, results: Path) -> None:
     result.historyId = md5(result.fullName, *([parameter] if parameter else []), *world)
     result.titlePath = list(Path(summary.test.partition("::")[0]).parts)
     result.status = STATUS[summary.verdict]
-    result.descriptionHtml = story.html_description(summary, directory)
+    result.descriptionHtml = allure_steps.html_description(summary, directory)
     result.start, result.stop = (
         _to_milliseconds(recorded.begin_entry.wall),
         _to_milliseconds(recorded.last_drill_entry.wall),
@@ -181,17 +181,17 @@ def write_result(directory: Path, results: Path) -> None:
         Parameter(name="fault", value=represent(summary.fault), excluded=True),
         *(
             Parameter(name=name, value=represent(value), excluded=True)
-            for name, value in story.measured_parameters(recorded, summary).items()
+            for name, value in allure_steps.measured_parameters(recorded, summary).items()
         ),
         Parameter(name="node", value=represent(parameter)),
-        *(Parameter(name=story.WORLD, value=value) for value in world),
+        *(Parameter(name=allure_steps.WORLD, value=value) for value in world),
     ]
     result.steps = [
         _to_allure_step(step)
         for step in (
-            *story.question_steps(recorded, summary),
-            *story.allure_phase_steps(recorded),
-            *story.invariant_steps(summary),
+            *allure_steps.question_steps(recorded, summary),
+            *allure_steps.allure_phase_steps(recorded),
+            *allure_steps.invariant_steps(summary),
         )
     ]
     _attach_drill_files(result, summary, directory, logger)
@@ -211,12 +211,12 @@ def _test_parameter_id(test: str) -> str:
 def _allure_labels(summary: Summary) -> list[Label]:
     path = summary.test.partition("::")[0]
     found = {
-        LabelType.EPIC: story.EPIC,
+        LabelType.EPIC: allure_steps.EPIC,
         LabelType.FEATURE: summary.fault,
         LabelType.STORY: summary.scenario.partition("[")[0],
         LabelType.PARENT_SUITE: ".".join(Path(path).parent.parts),
         LabelType.SUITE: Path(path).stem,
-        story.DRILL_LABEL: summary.id,
+        allure_steps.DRILL_LABEL: summary.id,
         **({} if summary.kind is SiteKind.REAL else {LabelType.TAG: summary.kind.value}),
     }
     return [Label(name=name, value=value) for name, value in found.items()]
@@ -234,13 +234,13 @@ def _to_allure_step(step: Step) -> TestStepResult:
 def _attach_drill_files(
     result: TestResult, summary: Summary, directory: Path, logger: AllureFileLogger
 ) -> None:
-    differences = story.differences_as_csv(summary)
+    differences = allure_steps.differences_as_csv(summary)
     if differences is not None:
         name = f"{uuid.uuid4()}-attachment.csv"
         logger.report_attached_data(differences, name)
-        held = Attachment(name=story.DIFFERENCES, source=name, type="text/csv")
+        held = Attachment(name=allure_steps.DIFFERENCES, source=name, type="text/csv")
         result.attachments.append(held)
-    for item in story.list_attachments(directory):
+    for item in allure_steps.list_attachments(directory):
         name = f"{uuid.uuid4()}-attachment{item.path.suffix}"
         logger.report_attached_file(str(item.path), name)
         result.attachments.append(Attachment(name=item.name, source=name, type=item.mime))

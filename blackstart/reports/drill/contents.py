@@ -21,13 +21,13 @@ from blackstart.predict.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.budget import Budget, applied_budget
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.earlier import hold_note
-from blackstart.reports.drill.gist import Gist, key_points_of, recovery_s
+from blackstart.reports.drill.key_points import Gist, key_points_of, recovery_s
 from blackstart.reports.drill.memory_curve import MemoryCurve, memory_curve_of
+from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import describe_origin, rows_of_drill
 from blackstart.reports.drill.sites import SiteReview, StatusReader, review_drills, review_real_site
 from blackstart.reports.drill.summary import Summary, summary_of
-from blackstart.reports.drill.track import Timeline, timeline_of
+from blackstart.reports.drill.timeline_table import Timeline, timeline_of
 from blackstart.reports.history.record import STORED_DRILLS, Attempt, StoredDrill
 from blackstart.reports.questions import Row
 from blackstart.reports.survival.collect import survival_of_drills

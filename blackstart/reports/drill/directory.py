@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
-from blackstart.drills.safety.afterwards import TOLD
 from blackstart.drills.safety.journal import FILE_NAME, TWIN_OF, Entry, Reading, read, site_kind_in
+from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.outages.samples import Series

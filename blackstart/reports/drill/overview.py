@@ -19,13 +19,20 @@ from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
 from blackstart.predict.forecast.report import measured_score
-from blackstart.predict.power import picture
+from blackstart.predict.power import timeline
 from blackstart.predict.power.page import add_forecasts
-from blackstart.reports.drill import memory_curve, question_table, repairs, runs, track, trend
+from blackstart.reports.drill import (
+    memory_curve,
+    question_table,
+    repairs,
+    runs,
+    timeline_table,
+    trend,
+)
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
 from blackstart.reports.drill.drill_pages import page_url
-from blackstart.reports.drill.gist import describe_gaps
+from blackstart.reports.drill.key_points import describe_gaps
 from blackstart.reports.drill.latest import count_verdicts, report_headline
 from blackstart.reports.drill.service_times import describe_last
 from blackstart.reports.history.hosts import WORST_FIRST
@@ -47,11 +54,11 @@ from blackstart.ui.web import (
 )
 
 STYLE = (
-    track.STYLE
+    timeline_table.STYLE
     + question_table.STYLE
     + repairs.STYLE
     + trend.STYLE
-    + picture.STYLE
+    + timeline.STYLE
     + memory_curve.STYLE
     + survival_page.STYLE
     + """
@@ -251,7 +258,7 @@ def _fill_drill_card(card: Element, drill: Drill, allure: Allure, *, brief: bool
         paragraph(left, str(score), "faint")
     if details.timeline is not None:
         right = SubElement(card, "div")
-        track.draw(right, details.timeline, brief=brief and drill.verdict is Verdict.PASS)
+        timeline_table.draw(right, details.timeline, brief=brief and drill.verdict is Verdict.PASS)
         if details.memory is not None and summary.memory is not None:
             paragraph(right, f"Memory of {summary.memory.describe()}", "faint")
             right.append(memory_curve.draw(details.memory))

@@ -18,7 +18,7 @@ from blackstart.model.results.questions import (
 )
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import Recorded
-from blackstart.reports.drill.earlier import fault_took_effect, recovery_times_of
+from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.questions import Item, Measurements, Return, Row

@@ -15,7 +15,7 @@ from blackstart.model.results.fixes import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.sites import SiteReview
-from blackstart.reports.findings.deficiency import (
+from blackstart.reports.findings.tracked_finding import (
     OWNER,
     UNDECLARED,
     VERIFY,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from blackstart.predict.forecast.model import Score
 from blackstart.predict.forecast.scoring import score
-from blackstart.reports.drill.earlier import past_drill
+from blackstart.reports.drill.previous_times import past_drill
 from blackstart.reports.drill.summary import summarise
 
 

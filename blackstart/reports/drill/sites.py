@@ -14,7 +14,7 @@ from blackstart.errors import BlackstartError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.latest import Latest, latest_results
-from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.reports.findings.store import Book, load_current_findings
 from blackstart.reports.history.record import Line, StoredDrill, drills_of_site, group_by_scenario
 from blackstart.reports.history.status import Status
 from blackstart.runtime.directories import RACK_INVENTORY

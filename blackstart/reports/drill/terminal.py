@@ -18,7 +18,7 @@ from rich.console import Console
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drills.invariants.failover import NAME as FAILOVER
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
 from blackstart.model.results.fixes import (
@@ -34,7 +34,7 @@ from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import Expectation
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import NO_PICTURES, Recorded, read_directory
-from blackstart.reports.drill.gist import describe_gaps, recovery_s, warnings_of
+from blackstart.reports.drill.key_points import describe_gaps, recovery_s, warnings_of
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.questions import row_lines

@@ -21,7 +21,7 @@ from blackstart.reports.drill.directory import TIMELINE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.service_times import TimedService, slowest_first
 from blackstart.reports.drill.summary import Summary
-from blackstart.reports.drill.track import Row, order_timeline_rows
+from blackstart.reports.drill.timeline_table import Row, order_timeline_rows
 from blackstart.ui import style
 
 WIDTH_IN = 9.8

@@ -31,7 +31,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.evidence.page import page
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.tracked_finding import Deficiency
 from blackstart.reports.history.record import Missed, missed_runs
 
 FORMAT = 3

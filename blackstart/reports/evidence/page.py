@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.drills.safety.afterwards import TOLD
+from blackstart.drills.safety.journal_append import TOLD
 from blackstart.model.hypervisors.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
-from blackstart.reports.drill import question_table, service_times, track
+from blackstart.reports.drill import question_table, service_times, timeline_table
 from blackstart.reports.drill.directory import Recorded, service_logs
-from blackstart.reports.drill.earlier import hold_note
-from blackstart.reports.drill.gist import describe_gaps, key_points_of
+from blackstart.reports.drill.key_points import describe_gaps, key_points_of
+from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.tracked_finding import Deficiency
 from blackstart.reports.history.record import Missed
 from blackstart.ui.web import (
     Row,
@@ -48,7 +48,7 @@ def page(
     - ``missed``: the scheduled runs that never began.
     """
     title = f"{summary.kind.prefix}{summary.scenario} on {summary.site}"
-    root, body = new_page(title, track.STYLE + question_table.STYLE)
+    root, body = new_page(title, timeline_table.STYLE + question_table.STYLE)
     _add_verdict_section(body, recorded, summary)
     table(body, "Scope", (), _scope_rows(recorded, summary, standing))
     table(
@@ -68,10 +68,10 @@ def page(
         ("subject", "forecast", "recovered after", "result", "source"),
         forecast.score_table_rows(summary.forecast, score),
     )
-    timeline = track.timeline_of(recorded, summary)
+    timeline = timeline_table.timeline_of(recorded, summary)
     if timeline is not None:
         SubElement(body, "h2").text = "Timeline"
-        track.draw(body, timeline)
+        timeline_table.draw(body, timeline)
     table(
         body,
         "Results",

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from blackstart.model.results.finding import SERVICE_ANSWERS
 from blackstart.model.site.inventory import Inventory, Service
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.tracked_finding import Deficiency
 
 SECTIONS = {
     SERVICE_ANSWERS: "services",

@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.deficiency import Deficiency, Run
+from blackstart.reports.findings.tracked_finding import Deficiency, Run
 
 STATES_FILE = "host-states.json"
 

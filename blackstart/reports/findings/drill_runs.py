@@ -28,11 +28,11 @@ from blackstart.model.results.reasons import Reason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import NAME as SUITE
-from blackstart.reports.drill.earlier import fault_took_effect
+from blackstart.reports.drill.previous_times import fault_took_effect
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.reports.findings.declarations import is_explained_by
-from blackstart.reports.findings.deficiency import (
+from blackstart.reports.findings.tracked_finding import (
     ON_TWINS,
     Details,
     Run,

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.deficiency import VERIFY, Deficiency, Details, Said
 from blackstart.reports.findings.drill_runs import details_of_drill, read_summary, run_of_drill
 from blackstart.reports.findings.strengths import STRONGER
+from blackstart.reports.findings.tracked_finding import VERIFY, Deficiency, Details, Said
 
 
 def with_drill_details(finding: Deficiency, drills: Path, site: str) -> Deficiency:

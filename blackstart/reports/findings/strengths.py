@@ -14,9 +14,9 @@ from pathlib import Path
 from blackstart.model.faults.parameters import BY_NAME, Value, strongest
 from blackstart.model.faults.strength import Strength
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.deficiency import Deficiency, Run
 from blackstart.reports.findings.drill_losses import with_lost_services
 from blackstart.reports.findings.drill_runs import read_summary
+from blackstart.reports.findings.tracked_finding import Deficiency, Run
 
 SET = "--set"
 STRONGER = "; in a stronger drill: "

@@ -13,9 +13,9 @@ from rich.text import Text
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.terminal import COLOURS
-from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import Deficiency, FindingState
+from blackstart.reports.findings.store import Book
 from blackstart.reports.findings.strengths import describe_settings
+from blackstart.reports.findings.tracked_finding import Deficiency, FindingState
 from blackstart.runtime.invocation import blackstart_command
 
 MOST = 5

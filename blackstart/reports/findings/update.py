@@ -10,9 +10,9 @@ from pathlib import Path
 
 from blackstart.errors import BlackstartError
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
-from blackstart.reports.findings.deficiency import Run
+from blackstart.reports.findings.store import findings_file, update_under_lock, with_new_runs
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
+from blackstart.reports.findings.tracked_finding import Run
 
 
 def save_findings(

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 
 from blackstart.model.results.verdict import Verdict
-from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import CAUSE_GONE, OWNER, UNDECLARED
+from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.tracked_finding import CAUSE_GONE, OWNER, UNDECLARED
 from blackstart.reports.history.record import RECENT, Attempt, History, Line, has_flaky_pass
 
 

@@ -10,7 +10,7 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.deficiency import ON_TWINS
+from blackstart.reports.findings.tracked_finding import ON_TWINS
 from blackstart.reports.history.record import History, open_failures
 from blackstart.reports.history.verifications import HostResult, Verifications
 from blackstart.reports.titles import drill_title

@@ -16,15 +16,15 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
-from blackstart.predict.power import picture
+from blackstart.predict.power import timeline
 from blackstart.predict.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import explain_verdict
+from blackstart.reports.drill.key_points import explain_verdict
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.deficiency import ON_TWINS, VERIFY, Deficiency, FindingState
 from blackstart.reports.findings.strengths import describe_settings
 from blackstart.reports.findings.table import urgent_first
+from blackstart.reports.findings.tracked_finding import ON_TWINS, VERIFY, Deficiency, FindingState
 from blackstart.reports.history import page_style
 from blackstart.reports.history.clusters import summarise_cluster
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method
@@ -89,7 +89,7 @@ def page(sites: Sequence[Status], now: datetime) -> str:
     ordered = sorted(sites, key=lambda site: WORST_FIRST.index(site.headline.verdict))
     names = ", ".join(site.inventory.site for site in ordered)
     title = f"{ordered[0].headline.word}: {names} - blackstart"
-    root, body = new_page(title, picture.STYLE + page_style.STYLE + survival_page.STYLE)
+    root, body = new_page(title, timeline.STYLE + page_style.STYLE + survival_page.STYLE)
     for site in ordered:
         section = _add_element(body, "section", "site")
         if site.stale_after is not None:

@@ -25,7 +25,7 @@ from blackstart.predict.forecast.model import Calibration, Score
 from blackstart.predict.forecast.scoring import summarise_accuracy
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import read_subjects
-from blackstart.reports.drill.earlier import is_effective_real_drill, recovery_times_of
+from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.runtime.permissions import private_directory, private_file

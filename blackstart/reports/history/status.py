@@ -20,9 +20,9 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import join_with_and
-from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import ON_TWINS, Deficiency, FindingState
+from blackstart.reports.findings.store import Book
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
+from blackstart.reports.findings.tracked_finding import ON_TWINS, Deficiency, FindingState
 from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
 from blackstart.reports.history.record import Attempt, History, Line, open_failures
 from blackstart.reports.history.verifications import Verifications, describe_problem

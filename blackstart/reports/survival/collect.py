@@ -20,6 +20,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
 from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.summary import stored_summary
+from blackstart.reports.survival.affected import Reach
 from blackstart.reports.survival.changes import describe_change
 from blackstart.reports.survival.machines import Machine, machines_of_drill, machines_of_verify
 from blackstart.reports.survival.model import (
@@ -32,7 +33,6 @@ from blackstart.reports.survival.model import (
     Survival,
 )
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
-from blackstart.reports.survival.reach import Reach
 from blackstart.runtime.directories import VERIFIED, site_path
 
 

@@ -13,11 +13,11 @@ from blackstart.model.outages.subjects import Subject
 from blackstart.model.results.reasons import Reason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.comparison import display_name
-from blackstart.reports.drill.earlier import fault_took_effect, recovery_times_of
+from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.summary import Summary
+from blackstart.reports.survival.affected import Reach
 from blackstart.reports.survival.machines import CONTAINER, GUEST, Machine
 from blackstart.reports.survival.model import Outcome, Result, ServiceId
-from blackstart.reports.survival.reach import Reach
 
 _CUT_SHORT = frozenset(
     {Reason.NO_EFFECT, Reason.DID_NOT_LAST, Reason.DEAD_MAN, Reason.HALTED, Reason.SCENARIO}

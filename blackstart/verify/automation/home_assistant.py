@@ -8,7 +8,7 @@ from typing import Any
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.store import Book
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.record import History
 from blackstart.verify.automation.metrics import DECISIONS, Decided

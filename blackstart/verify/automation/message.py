@@ -17,7 +17,7 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import Recorded
-from blackstart.reports.drill.gist import MOST, explain_verdict
+from blackstart.reports.drill.key_points import MOST, explain_verdict
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
 

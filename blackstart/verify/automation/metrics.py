@@ -13,7 +13,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from blackstart.model.outages.operation import Act
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.store import Book
 from blackstart.reports.findings.table import overdue_findings
 from blackstart.reports.history.record import History, Line
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState

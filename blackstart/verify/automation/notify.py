@@ -11,9 +11,9 @@ from pathlib import Path
 
 import click
 
-from blackstart.drills.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.drills.safety.journal import journals
-from blackstart.drills.safety.place import machine_directory
+from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
 from blackstart.model.results.verdict import Verdict

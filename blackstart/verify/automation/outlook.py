@@ -8,7 +8,7 @@ import tempfile
 from datetime import UTC, datetime, time
 from pathlib import Path
 
-from blackstart.drills.safety.lease import is_drill_running
+from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.results.schedule_outlook import Obstacle, Outlook

@@ -15,7 +15,7 @@ from blackstart.model.results.finding import Finding, decide
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import (
+from blackstart.reports.findings.store import (
     Book,
     exclusive_lock,
     findings_file,
@@ -33,8 +33,8 @@ from blackstart.ui.output import write_atomically
 from blackstart.verify.automation.home_assistant import Payload, messages
 from blackstart.verify.automation.metrics import Decided, current_decision, metrics, watch_metrics
 from blackstart.verify.automation.watch.state import WatchState, read_state, state_file
-from blackstart.verify.verification.memory import read_running_services
 from blackstart.verify.verification.status import SiteStatus, read_site_status
+from blackstart.verify.verification.stored_states import read_running_services
 
 READABLE = 0o644
 """The mode of the metrics file, which the collector reads as another user."""

@@ -9,10 +9,10 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.operation import COLD_START, REBOOT, Act
 from blackstart.model.results.finding import OPEN_FAULT, SERVICE_ANSWERS, Finding
 from blackstart.model.values.ages import format_age
-from blackstart.reports.findings.deficiency import VERIFY, Deficiency
+from blackstart.reports.findings.tracked_finding import VERIFY, Deficiency
 from blackstart.reports.history.verifications import describe_problem
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.verify.verification.recall import next_steps, repair_step
+from blackstart.verify.verification.open_failures import next_steps, repair_step
 from blackstart.verify.verification.status import SiteStatus
 
 

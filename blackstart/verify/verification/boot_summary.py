@@ -16,10 +16,10 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import STOPPED, Problem, join_first_names
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.losses import local_time
-from blackstart.verify.verification.memory import GoodState
 from blackstart.verify.verification.previous_boot import Boot
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stops import deliberate_stops
+from blackstart.verify.verification.stored_states import GoodState
 
 _SHORT = 100
 

@@ -31,7 +31,7 @@ from blackstart.runtime.invocation import pytest_command
 from blackstart.runtime.shipped import PACKAGE, is_source_copy
 from blackstart.runtime.signals import child_environment
 from blackstart.ui.progress import last_step, showing_progress
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 from blackstart.verify.verification.observation import ObservationRequest, Observations
 from blackstart.verify.verification.observe import observation_timeout_s
 from blackstart.verify.verification.preconditions import NOT_EVALUATED, PROBLEMS, Problems
@@ -241,7 +241,7 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
 def _observation_options(request: ObservationRequest, output: Path) -> list[str]:
     file = output.with_name("observe.json")
     file.write_text(request.model_dump_json(), "utf-8")
-    return ["-p", "blackstart.plugin.observing", f"--observe={file}", f"--observations={output}"]
+    return ["-p", "blackstart.plugin.observations", f"--observe={file}", f"--observations={output}"]
 
 
 def _precondition_options(planned: Act | None, scratch: str) -> list[str]:

@@ -19,8 +19,13 @@ from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.drill_losses import stored_states
 from blackstart.reports.findings.drill_runs import time_span
 from blackstart.verify.verification.losses import CONFIRM_AFTER, local_time, state_to_keep
-from blackstart.verify.verification.memory import DrillVerdict, GoodState, HostMemory, Snapshot
 from blackstart.verify.verification.services import service_names
+from blackstart.verify.verification.stored_states import (
+    DrillVerdict,
+    GoodState,
+    HostMemory,
+    Snapshot,
+)
 
 
 @dataclass(frozen=True)

@@ -28,9 +28,10 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.measurements import mask_measurements
 from blackstart.observe.hoststate.model import HostState
-from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.declarations import declaring_section
-from blackstart.reports.findings.deficiency import (
+from blackstart.reports.findings.drill_losses import is_still_lost
+from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.tracked_finding import (
     CAUSE_GONE,
     NEWLY_HIDDEN,
     OWNER,
@@ -41,7 +42,6 @@ from blackstart.reports.findings.deficiency import (
     apply_runs,
     run_of_verify,
 )
-from blackstart.reports.findings.drill_losses import is_still_lost
 from blackstart.verify.verification.observation import ItemReading
 from blackstart.verify.verification.races import result_for_record
 

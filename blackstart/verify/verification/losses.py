@@ -11,8 +11,8 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import Assessment, Loss
 from blackstart.observe.hoststate.changes import Problem
 from blackstart.observe.hoststate.tolerances import path_of
-from blackstart.verify.verification.memory import GoodState
 from blackstart.verify.verification.observation import came_back_finding
+from blackstart.verify.verification.stored_states import GoodState
 
 CONFIRM_AFTER = timedelta(minutes=30)
 """A service that gives up within this time after a boot is a loss of that boot."""

@@ -16,9 +16,9 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.verify.verification.losses import path_of_key
-from blackstart.verify.verification.memory import HostMemory, PlannedReboot
 from blackstart.verify.verification.observation import Observations, came_back_finding
 from blackstart.verify.verification.previous_boot import read_boot
+from blackstart.verify.verification.stored_states import HostMemory, PlannedReboot
 
 POLL_S = 5.0
 SHUTDOWN_BUDGETS = 6

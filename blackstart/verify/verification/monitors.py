@@ -36,10 +36,10 @@ from blackstart.observe.monitors.compare import ATTRIBUTABLE_S, HostLoss, Outage
 from blackstart.observe.monitors.model import Snapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
-from blackstart.verify.verification.memory import HostMemory, MonitorBaseline
 from blackstart.verify.verification.observation import ObservationRequest, Observations
 from blackstart.verify.verification.reboots import STARTUP_S
 from blackstart.verify.verification.stops import excuse
+from blackstart.verify.verification.stored_states import HostMemory, MonitorBaseline
 
 UNPLANNED_OUTAGE_S = 600.0
 _CLAIMS = {

@@ -11,17 +11,17 @@ from blackstart.model.results.finding import Finding, is_critical_failure
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.dns_losses import describe_symptoms, group_symptoms
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
-from blackstart.verify.verification.memory import (
+from blackstart.verify.verification.observation import (
+    HostObservation,
+    ObservationRequest,
+    came_back_finding,
+)
+from blackstart.verify.verification.stored_states import (
     PLAN_LASTS,
     GoodState,
     HostMemory,
     NeighbourReboot,
     Snapshot,
-)
-from blackstart.verify.verification.observation import (
-    HostObservation,
-    ObservationRequest,
-    came_back_finding,
 )
 
 _ONE_RUN = timedelta(minutes=2)

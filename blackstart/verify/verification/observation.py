@@ -17,8 +17,8 @@ from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.dns_losses import DnsLoss
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.monitors.baseline import Baseline
-from blackstart.reports.findings.deficiency import Deficiency
-from blackstart.verify.verification.memory import HostMemory
+from blackstart.reports.findings.tracked_finding import Deficiency
+from blackstart.verify.verification.stored_states import HostMemory
 
 
 class ObservationRequest(Record):

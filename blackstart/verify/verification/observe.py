@@ -8,7 +8,7 @@ from functools import partial
 from math import inf
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.model.results.finding import Finding
@@ -21,7 +21,7 @@ from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.waiting import LoginLost, longest_wait_s
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.tracked_finding import Deficiency
 from blackstart.verify.verification.monitors import with_monitors
 from blackstart.verify.verification.neighbours import Neighbourhood, without_repeated_losses
 from blackstart.verify.verification.observation import (

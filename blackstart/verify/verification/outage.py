@@ -8,8 +8,8 @@ from concurrent.futures import wait
 from dataclasses import dataclass
 from functools import partial
 
-from blackstart.drivers.bounded import in_background
 from blackstart.drivers.known_addresses import look_up
+from blackstart.drivers.timeouts import in_background
 from blackstart.model.network.address_map import Role
 from blackstart.model.results.cause import NO_QUORUM, Cause
 from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Breaks, Finding, Severity
@@ -20,8 +20,8 @@ from blackstart.observe.clusters.quorum import QuorumWait, find_quorum_wait
 from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
-from blackstart.verify.verification.memory import HostMemory
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
+from blackstart.verify.verification.stored_states import HostMemory
 
 NAME_RESOLVES = "host_name_resolves"
 LOOKUP_S = 7.0

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
+from blackstart.drills.preconditions.dependents import find_reach
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
 from blackstart.drills.preconditions.power import (
@@ -19,8 +20,7 @@ from blackstart.drills.preconditions.power import (
     power_problems,
 )
 from blackstart.drills.preconditions.problem import Effect, Problem
-from blackstart.drills.preconditions.reach import find_reach
-from blackstart.drills.preconditions.work import work_problems
+from blackstart.drills.preconditions.running_work import work_problems
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.operation import COLD_START, REBOOT, Act

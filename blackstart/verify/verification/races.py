@@ -12,7 +12,7 @@ from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.model import HostState
-from blackstart.reports.findings.deficiency import Deficiency, Said, run_of_verify
+from blackstart.reports.findings.tracked_finding import Deficiency, Said, run_of_verify
 
 CLAIM = "Each service recovers if something that it uses, and does not wait for, starts late."
 

@@ -32,7 +32,6 @@ from blackstart.ui.progress import NOTICE
 from blackstart.verify.verification import losses, stops
 from blackstart.verify.verification.boot_summary import judge_boot, started_late
 from blackstart.verify.verification.losses import CONFIRM_AFTER, UNREAD_FOR
-from blackstart.verify.verification.memory import DrillVerdict, GoodState, HostMemory, Snapshot
 from blackstart.verify.verification.moved_guests import with_departed_guests
 from blackstart.verify.verification.observation import HostObservation, came_back_finding
 from blackstart.verify.verification.previous_boot import (
@@ -43,6 +42,12 @@ from blackstart.verify.verification.previous_boot import (
 )
 from blackstart.verify.verification.removals import with_side_effects
 from blackstart.verify.verification.services import service_names
+from blackstart.verify.verification.stored_states import (
+    DrillVerdict,
+    GoodState,
+    HostMemory,
+    Snapshot,
+)
 
 STARTUP_S = paced(120.0)
 """How long after a boot a plain run waits for services; ``--after`` waits for the whole budget."""

@@ -22,7 +22,8 @@ from blackstart.model.results.finding import CAME_BACK, Finding
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
-from blackstart.reports.findings.book import (
+from blackstart.reports.findings.drill_runs import read_summary, time_span
+from blackstart.reports.findings.store import (
     Book,
     findings_file,
     migrated,
@@ -30,22 +31,21 @@ from blackstart.reports.findings.book import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.findings.deficiency import ON_TWINS, OWNER, VERIFY, Deficiency
-from blackstart.reports.findings.drill_runs import read_summary, time_span
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
-from blackstart.verify.verification import recall
+from blackstart.reports.findings.tracked_finding import ON_TWINS, OWNER, VERIFY, Deficiency
+from blackstart.verify.verification import open_failures
 from blackstart.verify.verification.drilled_hosts import drilled_hosts
 from blackstart.verify.verification.evidence import Evidence, apply_evidence
 from blackstart.verify.verification.losses import path_of_key
-from blackstart.verify.verification.memory import (
+from blackstart.verify.verification.observation import ItemReading
+from blackstart.verify.verification.rereading import of_real_drills, read_items
+from blackstart.verify.verification.stored_states import (
     HostMemory,
     memory_file,
     named_hosts_directory,
     read_memory,
     update_memory,
 )
-from blackstart.verify.verification.observation import ItemReading
-from blackstart.verify.verification.rereading import of_real_drills, read_items
 
 HOST_FINDINGS = "findings.json"
 MAX_NEW_DRILLS = 10
@@ -197,12 +197,19 @@ class SiteRecord:
             return findings
         if books:
             still_open = (it for book in books for it in book.open_findings)
-            findings = recall.with_open_failures(findings, still_open, inventory, now, self.hosts)
-        faults = recall.open_faults_on_hosts if self.hosts else recall.open_fault_findings
+            findings = open_failures.with_open_failures(
+                findings, still_open, inventory, now, self.hosts
+            )
+        faults = (
+            open_failures.open_faults_on_hosts if self.hosts else open_failures.open_fault_findings
+        )
         return [
             *findings,
             *faults(inventory, self.drills),
-            *(recall.unreadable_record_finding(inventory.site, it) for it in self._unreadable),
+            *(
+                open_failures.unreadable_record_finding(inventory.site, it)
+                for it in self._unreadable
+            ),
         ]
 
     def _split(self, evidence: Evidence) -> Iterator[tuple[Path, Evidence]]:

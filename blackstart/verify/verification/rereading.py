@@ -8,7 +8,7 @@ from pathlib import Path
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import UsageError
 from blackstart.model.outages.subjects import AT_ONCE, subjects_of
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
@@ -22,8 +22,8 @@ from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.observe.monitors.compare import works_now
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.reports.findings.deficiency import VERIFY, Deficiency
 from blackstart.reports.findings.drill_losses import concerns_any, lost_paths, stored_states
+from blackstart.reports.findings.tracked_finding import VERIFY, Deficiency
 from blackstart.verify.verification.evidence import running_items
 from blackstart.verify.verification.observation import ItemReading
 from blackstart.verify.verification.repairs import has_gained_restart_policy, is_cause_gone

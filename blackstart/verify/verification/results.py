@@ -14,7 +14,7 @@ from blackstart.model.results.finding import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import exclusive_lock
+from blackstart.reports.findings.store import exclusive_lock
 from blackstart.reports.history.verifications import log_file, read_log, read_result, with_run
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private

@@ -69,7 +69,7 @@ from blackstart.verify.verification.maintenance import (
     with_planned_reboot,
 )
 from blackstart.verify.verification.moved_guests import with_former_guests
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 from blackstart.verify.verification.observation import ObservationRequest, Observations
 from blackstart.verify.verification.outage import find_outages, unresolved_name_findings
 from blackstart.verify.verification.preconditions import precondition_findings

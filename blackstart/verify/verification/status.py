@@ -12,10 +12,10 @@ from blackstart.model.results.finding import OPEN_FAULT, Decision, Finding, Orig
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.reports.findings.store import Book, load_current_findings
 from blackstart.reports.history.verifications import read_result
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.verify.verification import recall
+from blackstart.verify.verification import open_failures
 
 ONLY_OWN, OF_CHANGE = "own", "change"
 """The subdirectories for results of ``--only-own`` and of a change, which are not the site's."""
@@ -64,10 +64,10 @@ def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
     except (BlackstartError, OSError) as error:
         errors.append(str(error))
     findings = _not_superseded(last, book) if last else []
-    findings = recall.with_open_failures(findings, book.open_findings, inventory, now)
+    findings = open_failures.with_open_failures(findings, book.open_findings, inventory, now)
     if inventory.rack is None:
-        findings += recall.open_fault_findings(inventory, drills)
-    findings += (recall.unreadable_record_finding(site, it) for it in errors)
+        findings += open_failures.open_fault_findings(inventory, drills)
+    findings += (open_failures.unreadable_record_finding(site, it) for it in errors)
     return SiteStatus(inventory, book, last, tuple(findings), tuple(errors), now)
 
 

@@ -22,8 +22,8 @@ from blackstart.observe.hoststate.guests.reader import guest_runner
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subject import as_user
 from blackstart.verify.verification.losses import path_of_key
-from blackstart.verify.verification.memory import GoodState
 from blackstart.verify.verification.previous_boot import read_previous_boot
+from blackstart.verify.verification.stored_states import GoodState
 
 
 def read_stops_in_guests(

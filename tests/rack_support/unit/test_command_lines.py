@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import enter, image, record, ssh
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.image import Image
 from blackstart.practice.rack.qemu_command import TRANSLATION_CACHE_MIB, Boot, command_line
 from blackstart.practice.rack.record import Record

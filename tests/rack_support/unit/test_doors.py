@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from blackstart.practice.rack import doors
+from blackstart.practice.rack import reachability
 from blackstart.practice.rack.topology import TOPOLOGIES, Topology
 from tests.support.rack.small_topology import SMALL
 
@@ -24,14 +24,14 @@ async def test_readiness_scan_returns_only_requested_hosts_that_accept_a_connect
         def made_up(_: Topology) -> Mapping[str, tuple[str, int]]:
             return {"one": there, "two": ("127.0.0.1", free), "inner": there}
 
-        monkeypatch.setattr(doors, "readiness_ports", made_up)
-        assert await doors.find_listening(SMALL, ["one", "two"]) == ["one"]
+        monkeypatch.setattr(reachability, "readiness_ports", made_up)
+        assert await reachability.find_listening(SMALL, ["one", "two"]) == ["one"]
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES.values(), ids=lambda topology: topology.name)
 def test_every_machine_and_guest_has_a_readiness_port_other_than_ssh(topology: Topology) -> None:
-    found = doors.readiness_ports(topology)
+    found = reachability.readiness_ports(topology)
     assert {*found} == {it.name for it in (*topology.machines, *topology.guests)}
     assert 22 not in {port for _, port in found.values()}
     first = topology.machines[0]
-    assert found[first.name] == (str(first.address), doors.PORTS[first.role])
+    assert found[first.name] == (str(first.address), reachability.PORTS[first.role])

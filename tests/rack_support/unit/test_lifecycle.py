@@ -12,8 +12,8 @@ from rich.console import Console
 
 from blackstart.practice.rack import disks, host, image, lifecycle, network, record, status
 from blackstart.practice.rack.cli import rack
+from blackstart.practice.rack.directories import CLONE
 from blackstart.practice.rack.errors import HostError, RackError
-from blackstart.practice.rack.home import CLONE
 from blackstart.practice.rack.phases import Phases
 from blackstart.practice.rack.record import Process, Record
 from blackstart.practice.rack.topology import TOPOLOGIES

@@ -9,8 +9,8 @@ from typing import ClassVar
 import pytest
 
 from blackstart.practice.rack import power
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.home import Home
 from blackstart.practice.rack.image import Image
 from blackstart.practice.rack.power import MachinePower
 from blackstart.practice.rack.qemu_command import Boot

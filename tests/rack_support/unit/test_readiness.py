@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import enter, readiness, record
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.home import Home
 from tests.rack_support.unit.programs import program
 from tests.support.rack.fake_rack import NAMES, Rack, home, rack
 from tests.support.rack.small_topology import SMALL

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from blackstart.practice.rack import enter, status
 from blackstart.practice.rack.cli import rack
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from blackstart.practice.rack.readiness import diagnose_silent_hosts
 from blackstart.practice.rack.record import Record
 from tests.rack_support.unit.programs import program

@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from blackstart.model.faults.drift_mark import MARK
 from blackstart.practice.rack import client, host, ssh, status
 from blackstart.practice.rack.cli import rack
-from blackstart.practice.rack.doors import readiness_ports
+from blackstart.practice.rack.reachability import readiness_ports
 from blackstart.practice.rack.record import Record
 from blackstart.practice.rack.status import Status, add_applied_drift
 from blackstart.practice.rack.topology import PVE

@@ -21,7 +21,7 @@ from blackstart.model.network.dhcp_facts import AddressRange
 from blackstart.model.network.maas_facts import DnsRecord, MaasFacts
 from blackstart.model.snapshots.cluster import Health, View
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.plugin import looking as pytest_facts
+from blackstart.plugin import fact_fixtures as pytest_facts
 from blackstart.predict.graph.builder import BootInputs
 from tests.support.checks import backup_cases as backups
 from tests.support.checks import cluster_cases as clusters

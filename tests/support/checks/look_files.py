@@ -48,7 +48,7 @@ import pytest
 import yaml
 
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.drivers.proxmox.answers import parse_storage_definition
+from blackstart.drivers.proxmox.responses import parse_storage_definition
 from blackstart.drivers.sections import SectionOutput, run
 from blackstart.errors import Found, Malformed, Unproven
 from blackstart.model.hosts.boot import HostBootFacts

@@ -16,7 +16,7 @@ from blackstart.drills.invariants import (
 )
 from blackstart.drills.safety.journal import Reading, read
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher
 from tests.support.sites.simulated import site_of

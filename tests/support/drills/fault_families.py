@@ -13,11 +13,15 @@ from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.clock import step_clock
 from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.cpu_load import load_cpu
+from blackstart.drills.faults.custom import custom_fault
 from blackstart.drills.faults.disk import fill_disk
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.faults.guest_stop import stop_guest
 from blackstart.drills.faults.hard_reset import hard_reset
 from blackstart.drills.faults.image_sync import sync_maas_images
+from blackstart.drills.faults.image_sync_under_pressure import (
+    sync_maas_images_under_memory_pressure,
+)
 from blackstart.drills.faults.lease_renewal import renew_lease
 from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
 from blackstart.drills.faults.nas import (
@@ -26,10 +30,8 @@ from blackstart.drills.faults.nas import (
     unexport_nas_shares,
 )
 from blackstart.drills.faults.nas_cut_off import cut_off_from_nas
-from blackstart.drills.faults.own import custom_fault
 from blackstart.drills.faults.packet_loss import lose_packets
 from blackstart.drills.faults.power_history import play_power_events
-from blackstart.drills.faults.pressed_sync import sync_maas_images_under_memory_pressure
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.faults.service_kill import kill_service

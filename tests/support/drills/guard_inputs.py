@@ -12,7 +12,7 @@ from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.safety.guard import GUARDS, GuardRecord, Request, run_guards
 from blackstart.drills.safety.journal import Journal
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.model.faults.drift_mark import MARK
 from blackstart.model.site.inventory import Inventory

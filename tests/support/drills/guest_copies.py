@@ -27,8 +27,7 @@ from blackstart.copies.rehearsal.steps import (
 )
 from blackstart.copies.rehearsal.undo import DestroyCopy, RemoveNetwork
 from blackstart.drivers.base import CommandResult
-from blackstart.practice.simulation.failure_modes import Lies
-from blackstart.practice.simulation.lines import (
+from blackstart.practice.simulation.command_patterns import (
     PATH,
     SAMPLES,
     VMID,
@@ -38,6 +37,7 @@ from blackstart.practice.simulation.lines import (
     match_first_pattern,
     patterns_of,
 )
+from blackstart.practice.simulation.failure_modes import Lies
 from blackstart.practice.simulation.shell import Shell
 from blackstart.practice.simulation.world import World
 

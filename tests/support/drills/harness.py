@@ -14,11 +14,11 @@ from blackstart.drills.engine.recover import Recovered, Recovering
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.safety.journal import Reading, read
 from blackstart.drills.safety.open_faults import OpenFault, open_faults
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.model.faults.table import kind_of
 from blackstart.practice.simulation.world import World
-from blackstart.reports.drill.earlier import past_drills
+from blackstart.reports.drill.previous_times import past_drills
 from tests.support.drills.fault_families import promises
 from tests.support.sites.simulated import site_of
 

@@ -6,7 +6,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from blackstart.observe.hoststate.agent import asking, services
+from blackstart.observe.hoststate.agent import request_plan as asking
+from blackstart.observe.hoststate.agent import services
 from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.agent.processes import Process, Socket
 from blackstart.observe.hoststate.subject import Output

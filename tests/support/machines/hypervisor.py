@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import pki
-from blackstart.practice.rack.home import cache
+from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.image import Image, content_hash
 from blackstart.practice.rack.seed import backups, base, datacenter, files
 from blackstart.practice.rack.standins.pve import shipping

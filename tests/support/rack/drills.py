@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.loader.inventory import load
-from blackstart.practice.replay.bench import inventory_with_changes
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.paths import ROOT
 from tests.support.rack.command import slowness
 

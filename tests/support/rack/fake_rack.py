@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from blackstart.practice.rack import client, enter, readiness
-from blackstart.practice.rack.home import Home
+from blackstart.practice.rack.directories import Home
 from tests.support.rack.small_topology import SMALL
 
 NAMES = ["one", "two", "inner"]

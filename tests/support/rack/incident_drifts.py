@@ -6,7 +6,7 @@ from typing import Any
 
 from blackstart.model.results.finding import Breaks, Finding, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.practice.replay.known import Known
+from blackstart.practice.replay.known_names import Known
 from blackstart.practice.replay.loading import Case
 from blackstart.practice.replay.model import Drift
 from blackstart.practice.replay.records import Drilled, Replayed, Verified

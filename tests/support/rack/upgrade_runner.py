@@ -21,7 +21,7 @@ from typing import Any, TypeVar
 
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
-from blackstart.practice.replay.bench import inventory_with_changes
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.rack.repository import Deb, Repository, serving
 from tests.support.paths import ROOT
 from tests.support.rack import kill_at

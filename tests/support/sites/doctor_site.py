@@ -10,7 +10,7 @@ from blackstart.errors import DriverError
 from blackstart.model.results.reachability import Reach
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
-from blackstart.observe.doctor.contacts import Contacts
+from blackstart.observe.doctor.endpoint_drivers import Contacts
 
 MAC = {"vmid": 101, "kind": "qemu", "node": "pve1", "mac": "bc:24:11:00:00:01"}
 

@@ -18,7 +18,7 @@ from blackstart.drills.invariants import (
 )
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import PowerControl
 from blackstart.model.site.inventory import Consent, Inventory
 from blackstart.practice.simulation.drivers import SimulatedPower

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
 from blackstart.drivers.time import SystemClock
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record

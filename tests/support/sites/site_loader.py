@@ -23,12 +23,12 @@ from typing import Any
 
 import yaml
 
-from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import SectionOutput
 from blackstart.drivers.ssh.runner import SshRunner
@@ -39,9 +39,9 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.read import ViewReader
 from blackstart.observe.clusters.script import ABSENT, cluster_sections
-from blackstart.observe.collect.circumstances import HostCircumstances
 from blackstart.observe.collect.host.boot import SECTIONS, HostBoots
 from blackstart.observe.collect.host.mounts import read_mounted
+from blackstart.observe.collect.precondition_facts import HostCircumstances
 from blackstart.observe.collect.readiness import ReadinessCollector
 from blackstart.observe.collect.site import SiteCollector
 from tests.support.checks.look_files import shown, tell

@@ -11,7 +11,7 @@ from blackstart.model.outages.power_history import (
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.predict.power.play import play
+from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import PowerSetup
 from tests.support.paths import ROOT
 from tests.support.sites.power_setups import site, timer

@@ -7,9 +7,9 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import Listener, Ports
 from blackstart.verify.verification import reboots
-from blackstart.verify.verification.memory import HostMemory, Snapshot
 from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
 from blackstart.verify.verification.reboots import HostObserver
+from blackstart.verify.verification.stored_states import HostMemory, Snapshot
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 from tests.support.verify.scripted_host import SITE

@@ -35,7 +35,7 @@ from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish
 from blackstart.verify.automation.watch.run import RunOptions, run_watch
 from blackstart.verify.verification.checks import CheckResults
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 from blackstart.verify.verification.observation import Observations
 from blackstart.verify.verification.observe import observe_site
 from blackstart.verify.verification.previous_boot import Boot, PreviousBoot

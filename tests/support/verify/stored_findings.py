@@ -7,8 +7,8 @@ from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import Deficiency, Details
+from blackstart.reports.findings.store import Book
+from blackstart.reports.findings.tracked_finding import Deficiency, Details
 from blackstart.verify.verification.evidence import Evidence, apply_evidence
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units

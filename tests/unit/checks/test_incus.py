@@ -25,7 +25,7 @@ from blackstart.observe.collect.host.capture import build_pseudonyms, format_cap
 from blackstart.observe.collect.readiness import ReadinessCollector
 from blackstart.observe.discover.document import render_hosts_inventory
 from blackstart.observe.discover.hosts import Hosts
-from blackstart.observe.doctor import rounds
+from blackstart.observe.doctor import run
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import boot_inputs
 from tests.support.checks.host_boots import answers
@@ -136,7 +136,7 @@ class TestDoctor:
     """Its question, after the login."""
 
     def ask(self, host: Host) -> Reach:
-        return rounds.check_host(contacts(declared(), host), NODE)[1]
+        return run.check_host(contacts(declared(), host), NODE)[1]
 
     def test_doctor_command_reports_the_incus_version_and_guest_count(self, tmp_path: Path) -> None:
         reach = self.ask(host_with(tmp_path))

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from blackstart.drills.invariants import addresses_stable
-from blackstart.drivers.proxmox.answers import parse_agent_interfaces
+from blackstart.drivers.proxmox.responses import parse_agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.guest_address import Known, address_of
@@ -18,9 +18,9 @@ from blackstart.model.network.address_findings import evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.collect.here import describe_local_machine
+from blackstart.observe.collect.dns_queries import query_declared_names
 from blackstart.observe.collect.host.state import _parse_addresses as host_addresses
-from blackstart.observe.collect.name_round import query_declared_names
+from blackstart.observe.collect.local_machine import describe_local_machine
 from blackstart.observe.probes.dns import DnsProbe
 from blackstart.observe.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.observe.probes.plan import probes_for

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.maas.answers import parse_rack_controllers
+from blackstart.drivers.maas.responses import parse_rack_controllers
 from blackstart.model.network.maas_facts import MaasFacts, RackController, RackService
 from blackstart.model.snapshots.facts import unknown_record
 from tests.support.checks.k3s_cases import CONFTEST

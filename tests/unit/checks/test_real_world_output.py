@@ -8,12 +8,12 @@ import pytest
 from paramiko import RSAKey
 
 from blackstart.drivers.dhcpd.leases import read_leases
-from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox import responses
 from blackstart.drivers.ssh.known_hosts import read as read_known_hosts
 from blackstart.model.network.address_findings import evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.observe.collect.host.ifupdown import MAIN, read_interfaces, sdn_file_state
-from blackstart.observe.collect.upkeep import (
+from blackstart.observe.collect.maintenance import (
     ABSENT,
     parse_running_maintenance,
     parse_storage_health,
@@ -100,13 +100,13 @@ def test_raid_resync_is_parsed_as_running_maintenance_unless_its_state_is_pendin
 def test_proxmox_forced_deletion_of_an_option_counts_as_a_pending_config_change() -> None:
     assert [
         item.key
-        for item in answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 2}])
+        for item in responses.parse_pending_changes([{"key": "net1", "value": "x", "delete": 2}])
     ] == ["net1"]
-    assert answers.parse_pending_changes([{"key": "net1", "value": "x", "delete": 0}]) == ()
+    assert responses.parse_pending_changes([{"key": "net1", "value": "x", "delete": 0}]) == ()
 
 
 def test_errors_of_a_proxmox_device_mapping_are_extracted_from_the_api_response() -> None:
-    found = answers.parse_device_mapping(
+    found = responses.parse_device_mapping(
         {"id": "stick", "errors": [{"severity": "error", "message": "not there"}]}
     )
     assert found.problems == ("not there",)

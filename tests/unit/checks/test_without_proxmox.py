@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from blackstart.drivers.absent import NoGuestControl
+from blackstart.drivers.null_drivers import NoGuestControl
 from blackstart.model.results.finding import FINDINGS
 from blackstart.model.site.inventory import Inventory
 from tests.support.checks import libvirt_cases as libvirt

@@ -13,7 +13,7 @@ from blackstart.drivers.proxmox.survey import survey
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.discover.document import MaasFound, render_proxmox_inventory
-from blackstart.observe.discover.entrance import Entrance
+from blackstart.observe.discover.endpoints import Entrance
 from blackstart.observe.discover.members import Access
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving

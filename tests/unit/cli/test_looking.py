@@ -23,8 +23,8 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-from blackstart.observe.collect import looking
-from blackstart.observe.collect.looking import FACTS, HOSTS, READINESS, take_snapshots
+from blackstart.observe.collect import snapshots
+from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS, take_snapshots
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Reply, serving
@@ -39,7 +39,7 @@ WHOLE_S, GREET_S, KEPT_S = 12.0, 3.0, 2.0
 def bounds(monkeypatch: pytest.MonkeyPatch) -> None:
     """So short that a test can wait for them."""
     for name, seconds in (("WHOLE_S", WHOLE_S), ("GREET_S", GREET_S), ("KEPT_S", KEPT_S)):
-        monkeypatch.setattr(looking, name, seconds)
+        monkeypatch.setattr(snapshots, name, seconds)
 
 
 @contextmanager
@@ -88,7 +88,7 @@ def test_hung_ssh_host_and_hung_api_time_out_concurrently_instead_of_one_after_t
         connect(lab(sshd, api_port, tmp_path, at_once)) as site,
     ):
         found, took_s = timed(site)
-    assert GREET_S <= took_s < WHOLE_S + looking.GRACE_S
+    assert GREET_S <= took_s < WHOLE_S + snapshots.GRACE_S
     facts, hosts, ready = found[FACTS], found[HOSTS], found[READINESS]
     assert facts.hosts["well"].boot_id.known
     assert hosts["well"].kernels.known
@@ -104,7 +104,7 @@ def test_hosts_are_still_read_over_ssh_when_the_proxmox_api_refuses_connections(
     closed = lab(sshd, server.free_port(), tmp_path, 1)
     with silent("127.0.0.2", sshd.port), connect(closed) as site:
         found, took_s = timed(site)
-    assert took_s < WHOLE_S + looking.GRACE_S
+    assert took_s < WHOLE_S + snapshots.GRACE_S
     assert found[HOSTS]["well"].kernels.known
     assert "refused" in found[READINESS].proxmox.online.error
 
@@ -253,14 +253,14 @@ def test_hung_data_collector_is_cut_off_in_time_for_the_other_collectors_to_fini
     found, took_s = timed(site)
     assert dict(found) == {READINESS: "done", FACTS: "cut", HOSTS: "done"}
     assert slow.given[FACTS] == pytest.approx(WHOLE_S - KEPT_S - 1, abs=1)
-    assert took_s < WHOLE_S + looking.GRACE_S
+    assert took_s < WHOLE_S + snapshots.GRACE_S
 
 
 def test_data_collection_ends_within_its_overall_timeout_when_all_collectors_hang() -> None:
     site, _ = slow_site(3, False, facts=99, hosts=99, readiness=99)
     found, took_s = timed(site)
     assert set(found.values()) == {"cut"}
-    assert took_s < WHOLE_S + looking.GRACE_S
+    assert took_s < WHOLE_S + snapshots.GRACE_S
 
 
 def test_data_collectors_get_their_full_timeout_when_every_host_responds() -> None:

@@ -14,9 +14,9 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.journal import Journal, read
-from blackstart.drills.safety.lease import lease_directory
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.site_lock import lease_directory
 from blackstart.drivers.base import Site
 from blackstart.practice.simulation.world import World
 from tests.support.sites.inventories import small_site

@@ -20,7 +20,7 @@ from blackstart.model.results.finding import Breaks, Finding, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.tracked_finding import Deficiency
 from blackstart.verify.verification.checks import (
     CHECKS,
     _setup_errors,

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from blackstart.connect.wiring import connect
-from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.maas.driver import Maas
+from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.errors import Rejected, Unreachable, UsageError

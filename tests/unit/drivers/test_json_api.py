@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.https import JsonApi
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import Unreachable, Untrusted
 from tests.support.servers.json_client import BOUNDS, asking
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server

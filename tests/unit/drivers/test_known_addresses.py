@@ -13,7 +13,7 @@ from blackstart.drivers.known_addresses import resolve
 from blackstart.drivers.ssh.connection import SshTarget, connect_verified
 from blackstart.errors import Unproven, Unreachable, Untrusted
 from blackstart.model.values.ip_addresses import family
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 from blackstart.verify.verification.outage import unresolved_name_findings
 from tests.support.servers import sshd
 from tests.support.servers.tls_server import Reply

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from blackstart.drivers.maas import answers
+from blackstart.drivers.maas import responses
 from blackstart.errors import Rejected
 from blackstart.model.network.maas_facts import DynamicRange, Reservation
 from tests.support.common.text_strategies import CHARACTERS
@@ -71,23 +71,23 @@ DNS = {
 RANGE = {"start": "192.0.2.100", "end": "192.0.2.150", "purpose": ["dynamic"]}
 
 READERS: dict[str, tuple[Callable[[Any], Any], Any]] = {
-    "version": (answers.parse_version, {"version": "3.6.1"}),
-    "administrator": (answers.parse_is_administrator, {"is_superuser": True}),
-    "boolean": (answers.parse_boolean, True),
+    "version": (responses.parse_version, {"version": "3.6.1"}),
+    "administrator": (responses.parse_is_administrator, {"is_superuser": True}),
+    "boolean": (responses.parse_boolean, True),
     "reserved_ips": (
-        lambda answer: answers.parse_reserved_ips(answer, "here"),
+        lambda answer: responses.parse_reserved_ips(answer, "here"),
         [{"ip": "192.0.2.31", "mac_address": "bc:24:11:00:00:20", "subnet": SUBNET}],
     ),
-    "ip_addresses": (lambda answer: answers.parse_ip_addresses(answer, "here"), [HELD]),
-    "machines": (answers.parse_machines, [NODE]),
-    "devices": (answers.parse_devices, [NODE]),
-    "subnets": (answers.parse_subnets, [SUBNET]),
-    "dynamic_ranges": (lambda answer: answers.parse_dynamic_ranges(5, answer), [RANGE]),
-    "dns_records": (answers.parse_dns_records, [DNS]),
-    "rack_controllers": (answers.parse_rack_controllers, [RACK]),
-    "image_ids": (answers.parse_image_ids, [IMAGE]),
-    "image": (answers.parse_image, IMAGE),
-    "events": (answers.parse_events, {"events": [EVENT]}),
+    "ip_addresses": (lambda answer: responses.parse_ip_addresses(answer, "here"), [HELD]),
+    "machines": (responses.parse_machines, [NODE]),
+    "devices": (responses.parse_devices, [NODE]),
+    "subnets": (responses.parse_subnets, [SUBNET]),
+    "dynamic_ranges": (lambda answer: responses.parse_dynamic_ranges(5, answer), [RANGE]),
+    "dns_records": (responses.parse_dns_records, [DNS]),
+    "rack_controllers": (responses.parse_rack_controllers, [RACK]),
+    "image_ids": (responses.parse_image_ids, [IMAGE]),
+    "image": (responses.parse_image, IMAGE),
+    "events": (responses.parse_events, {"events": [EVENT]}),
 }
 JUNK = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(CHARACTERS, max_size=8),
@@ -136,7 +136,7 @@ def test_anything_in_any_place_is_read_or_rejected(name: str, data: st.DataObjec
 def test_a_list_in_place_of_an_image_s_versions_is_rejected() -> None:
     """Found by the test above, once in many runs: ``True`` is the second place of a list."""
     with pytest.raises(Rejected, match=r"not be parsed \(image\): list index out of range"):
-        answers.parse_image({**IMAGE, "sets": [True]})
+        responses.parse_image({**IMAGE, "sets": [True]})
 
 
 @pytest.mark.parametrize(
@@ -166,16 +166,16 @@ def test_a_missing_field_is_named(name: str, field: str) -> None:
 
 def test_a_number_is_no_address() -> None:
     with pytest.raises(Rejected, match="expected an address, got int"):
-        answers.parse_ip_addresses([{**HELD, "ip": 3221225994}], "here")
+        responses.parse_ip_addresses([{**HELD, "ip": 3221225994}], "here")
 
 
 def test_a_reservation_for_each_interface_and_in_one_spelling() -> None:
-    found = answers.parse_ip_addresses([HELD], "here")
+    found = responses.parse_ip_addresses([HELD], "here")
     assert [(held.kind, held.mac, held.subnet) for held in found] == [
         ("static-link", "bc:24:11:00:00:1e", 5),
         ("static-link", "bc:24:11:00:00:1f", 5),
     ]
-    named = answers.add_hostnames(found, answers.parse_devices([NODE]))
+    named = responses.add_hostnames(found, responses.parse_devices([NODE]))
     assert [held.hostname for held in named] == ["box", None]
 
 
@@ -184,21 +184,21 @@ def test_a_reservation_for_each_interface_and_in_one_spelling() -> None:
 )
 def test_what_a_lease_showed_is_no_reservation(number: int, kinds: list[str]) -> None:
     entry = {**HELD, "alloc_type": number, "interface_set": []}
-    assert [held.kind for held in answers.parse_ip_addresses([entry], "here")] == kinds
+    assert [held.kind for held in responses.parse_ip_addresses([entry], "here")] == kinds
 
 
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_link_that_has_no_address_yet_reserves_none(number: int) -> None:
     """A card that is only up, and an automatic one while its machine is released."""
     without = {**HELD, "alloc_type": number, "ip": None, "subnet": None}
-    assert [held.ip for held in answers.parse_ip_addresses([without, HELD], "here")] == [
+    assert [held.ip for held in responses.parse_ip_addresses([without, HELD], "here")] == [
         HELD["ip"]
     ] * 2
 
 
 def test_a_kind_nobody_knows_is_rejected() -> None:
     with pytest.raises(Rejected, match=r"alloc_type 9 of the address 192\.0\.2\.30"):
-        answers.parse_ip_addresses([{**HELD, "alloc_type": 9}], "here")
+        responses.parse_ip_addresses([{**HELD, "alloc_type": 9}], "here")
 
 
 def test_only_an_address_with_an_interface_is_given_out_by_dhcp() -> None:
@@ -217,26 +217,26 @@ def test_a_dynamic_range_that_maas_cuts_is_whole_again() -> None:
         {"start": "192.0.2.151", "end": "192.0.2.160", "purpose": ["reserved"]},
         {"start": "192.0.2.200", "end": "192.0.2.210", "purpose": ["dynamic"]},
     ]
-    assert answers.parse_dynamic_ranges(5, pieces) == (
+    assert responses.parse_dynamic_ranges(5, pieces) == (
         DynamicRange(subnet=5, first="192.0.2.100", last="192.0.2.150"),
         DynamicRange(subnet=5, first="192.0.2.200", last="192.0.2.210"),
     )
 
 
 def test_two_racks_are_two_dhcp_servers() -> None:
-    (both,) = answers.parse_subnets([SUBNET])
-    (one,) = answers.parse_subnets([{**SUBNET, "vlan": {**VLAN, "secondary_rack": None}}])
+    (both,) = responses.parse_subnets([SUBNET])
+    (one,) = responses.parse_subnets([{**SUBNET, "vlan": {**VLAN, "secondary_rack": None}}])
     assert (both.racks, one.racks) == (("aaaaaa", "bbbbbb"), ("aaaaaa",))
 
 
 def test_a_subnet_without_name_servers_of_its_own() -> None:
-    (found,) = answers.parse_subnets([{**SUBNET, "dns_servers": None, "gateway_ip": None}])
+    (found,) = responses.parse_subnets([{**SUBNET, "dns_servers": None, "gateway_ip": None}])
     assert (found.dns_servers, found.gateway) == ((), None)
 
 
 def test_no_subnet_at_all_is_no_answer() -> None:
     with pytest.raises(Rejected, match="MAAS lists no subnets"):
-        answers.parse_subnets([])
+        responses.parse_subnets([])
 
 
 def test_a_persons_dns_record_is_told_from_an_implicit_one_and_counted_once() -> None:
@@ -251,7 +251,7 @@ def test_a_persons_dns_record_is_told_from_an_implicit_one_and_counted_once() ->
     }
     found = {
         (r.rrtype, r.value): (r.node, r.resource)
-        for r in answers.parse_dns_records([implicit, DNS])
+        for r in responses.parse_dns_records([implicit, DNS])
     }
     assert found == {
         ("A", "192.0.2.60"): (None, 9),
@@ -262,12 +262,12 @@ def test_a_persons_dns_record_is_told_from_an_implicit_one_and_counted_once() ->
 
 
 def test_an_image_is_as_complete_as_its_newest_version() -> None:
-    seen = answers.parse_image(IMAGE)
+    seen = responses.parse_image(IMAGE)
     assert (seen.version, seen.complete, seen.size) == ("20261001", False, 12)
-    none = answers.parse_image({**IMAGE, "sets": {}})
+    none = responses.parse_image({**IMAGE, "sets": {}})
     assert (none.version, none.complete) == (None, False)
 
 
 def test_an_event_does_not_say_who() -> None:
-    (event,) = answers.parse_events({"events": [EVENT]})
+    (event,) = responses.parse_events({"events": [EVENT]})
     assert "somebody" not in repr(event)

@@ -17,7 +17,7 @@ from blackstart.drivers.maas import api as maas_api
 from blackstart.drivers.maas.api import Key, MaasApi, parse_key
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.results.reachability import State
-from blackstart.observe.doctor.rounds import result_for_error
+from blackstart.observe.doctor.run import result_for_error
 from blackstart.runtime.redaction import REDACTED, redact
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, serving

@@ -14,7 +14,7 @@ from uuid import uuid4
 import pytest
 
 from blackstart.drivers import mqtt
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory

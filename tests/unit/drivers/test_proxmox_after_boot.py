@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.answers import parse_boolean, parse_integer
+from blackstart.drivers.proxmox import responses
+from blackstart.drivers.proxmox.responses import parse_boolean, parse_integer
 from blackstart.errors import Rejected
 from blackstart.model.hypervisors.guest_volumes import (
     memory_range_mib,
@@ -28,23 +28,23 @@ class TestRecorded:
 
     @needs_captures
     def test_a_volume(self) -> None:
-        (found,) = map(answers.parse_volume, data_of("200-content"))
+        (found,) = map(responses.parse_volume, data_of("200-content"))
         assert (found.volid, found.vmid) == ("local:100/vm-100-disk-0.qcow2", 100)
         assert found.made_at == 1795184354.0
 
     @needs_captures
     def test_a_store(self) -> None:
-        (found,) = map(answers.parse_storage_state, data_of("200-storage"))
+        (found,) = map(responses.parse_storage_state, data_of("200-storage"))
         assert (found.name, found.active, found.enabled) == ("local", True, True)
         assert found.share_used == pytest.approx(0.11, abs=0.01)
 
     @needs_captures
     def test_nothing_pending(self) -> None:
-        assert answers.parse_pending_changes(data_of("200-pending")) == ()
+        assert responses.parse_pending_changes(data_of("200-pending")) == ()
 
     @needs_captures
     def test_guests(self) -> None:
-        (found,) = answers.parse_guest_rows(data_of("200-resources"))
+        (found,) = responses.parse_guest_rows(data_of("200-resources"))
         assert (found.path, found.sid, found.running, found.pool) == (
             "qemu/100",
             "vm:100",
@@ -93,15 +93,15 @@ def test_numbers(value: object, expected: int | None) -> None:
 def test_definitions_of_stores(
     entry: dict[str, Any], servers: tuple[str, ...], shared: bool
 ) -> None:
-    found = answers.parse_storage_definition({"storage": "s", **entry})
+    found = responses.parse_storage_definition({"storage": "s", **entry})
     assert (found.servers, found.shared) == (servers, shared)
-    assert found.content == answers.split_list(entry.get("content"))
+    assert found.content == responses.split_list(entry.get("content"))
 
 
 def test_a_store_for_nothing_is_known_to_be() -> None:
     entry = {"storage": "s", "type": "nfs", "server": "192.0.2.1", "content": "none"}
-    assert answers.parse_storage_definition(entry).content == ("none",)
-    assert answers.parse_storage_definition(entry | {"content": ""}).content == ()
+    assert responses.parse_storage_definition(entry).content == ("none",)
+    assert responses.parse_storage_definition(entry | {"content": ""}).content == ()
 
 
 @pytest.mark.parametrize(
@@ -110,21 +110,21 @@ def test_a_store_for_nothing_is_known_to_be() -> None:
 )
 def test_mountpoints(value: str, expected: str | None) -> None:
     entry = {"storage": "s", "type": "dir", "path": "/srv/vz", "is_mountpoint": value}
-    assert answers.parse_storage_definition(entry).mountpoint == expected
+    assert responses.parse_storage_definition(entry).mountpoint == expected
 
 
 def test_a_store_that_is_disabled_elsewhere_tells_no_size() -> None:
-    found = answers.parse_storage_state({"storage": "s", "enabled": 0, "type": "pbs"})
+    found = responses.parse_storage_state({"storage": "s", "enabled": 0, "type": "pbs"})
     assert (found.active, found.enabled, found.share_used) == (False, False, 0.0)
 
 
 def test_a_thin_pool_that_tells_no_size_is_full() -> None:
-    (found,) = answers.parse_thin_pools([{"lv": "data", "vg": "pve", "used": 1}])
+    (found,) = responses.parse_thin_pools([{"lv": "data", "vg": "pve", "used": 1}])
     assert (found.name, found.used, found.metadata_used) == ("pve/data", 1.0, 1.0)
 
 
 def test_pending_changes_without_their_secrets() -> None:
-    found = answers.parse_pending_changes(
+    found = responses.parse_pending_changes(
         [
             {"key": "memory", "value": "256", "pending": "512"},
             {"key": "cipassword", "value": "old", "pending": "new"},
@@ -142,10 +142,10 @@ def test_pending_changes_without_their_secrets() -> None:
 @pytest.mark.parametrize(
     ("read", "answer"),
     [
-        (answers.parse_certificates, []),
-        (answers.parse_services, []),
-        (answers.parse_node_memory, {}),
-        (answers.parse_node_memory, {"memory": {"used": 1}}),
+        (responses.parse_certificates, []),
+        (responses.parse_services, []),
+        (responses.parse_node_memory, {}),
+        (responses.parse_node_memory, {"memory": {"used": 1}}),
     ],
 )
 def test_what_tells_nothing_is_refused(read: Any, answer: Any) -> None:
@@ -154,12 +154,12 @@ def test_what_tells_nothing_is_refused(read: Any, answer: Any) -> None:
 
 
 def test_votes_and_device() -> None:
-    assert answers.parse_votes([{"node": "a1", "quorum_votes": "2"}, {"node": "a2"}]) == {
+    assert responses.parse_votes([{"node": "a1", "quorum_votes": "2"}, {"node": "a2"}]) == {
         "a1": 2,
         "a2": 1,
     }
-    assert answers.parse_quorum_device({}) is None
-    device = answers.parse_quorum_device({"State": "Connected", "Algorithm": "LMS"})
+    assert responses.parse_quorum_device({}) is None
+    device = responses.parse_quorum_device({"State": "Connected", "Algorithm": "LMS"})
     assert device is not None
     assert (device.state, device.algorithm, device.host) == ("Connected", "LMS", "")
 
@@ -174,14 +174,14 @@ def test_votes_and_device() -> None:
     ],
 )
 def test_where_the_quorum_device_is(said: str, host: str) -> None:
-    device = answers.parse_quorum_device({"State": "Connected", "QNetd host": said})
+    device = responses.parse_quorum_device({"State": "Connected", "QNetd host": said})
     assert device is not None
     assert device.host == host
 
 
 def test_links_of_nodes_in_their_order() -> None:
     entry = {"name": "a1", "ring1_addr": "198.51.100.1", "ring0_addr": "a1.lab", "nodeid": "1"}
-    assert answers.parse_corosync_links([entry, {"node": "a2"}]) == {
+    assert responses.parse_corosync_links([entry, {"node": "a2"}]) == {
         "a1": ("a1.lab", "198.51.100.1"),
         "a2": (),
     }
@@ -197,34 +197,34 @@ def test_links_of_nodes_in_their_order() -> None:
     ],
 )
 def test_shutdown_policy(options: dict[str, Any], expected: str) -> None:
-    assert answers.parse_shutdown_policy(options) == expected
+    assert responses.parse_shutdown_policy(options) == expected
 
 
 def test_mappings_of_every_kind() -> None:
-    assert answers.parse_device_mapping({"id": "gpu", "checks": []}).problems == ()
+    assert responses.parse_device_mapping({"id": "gpu", "checks": []}).problems == ()
     pci = {"id": "gpu", "checks": [{"severity": "error", "message": "gone"}]}
-    assert answers.parse_device_mapping(pci).problems == ("gone",)
-    assert answers.parse_device_mapping({"id": "key", "error": "no such device"}).problems == (
+    assert responses.parse_device_mapping(pci).problems == ("gone",)
+    assert responses.parse_device_mapping({"id": "key", "error": "no such device"}).problems == (
         "no such device",
     )
     usb = {"id": "key", "error": {"message": "not there"}}
-    assert answers.parse_device_mapping(usb).problems == ("not there",)
+    assert responses.parse_device_mapping(usb).problems == ("not there",)
 
 
 def test_a_job_is_enabled_unless_it_says_otherwise() -> None:
-    job = answers.parse_backup_job({"id": "j", "vmid": "100,101", "exclude": "102"})
+    job = responses.parse_backup_job({"id": "j", "vmid": "100,101", "exclude": "102"})
     assert (job.enabled, job.everything, job.vmids, job.excluded) == (
         True,
         False,
         (100, 101),
         (102,),
     )
-    assert not answers.parse_backup_job({"id": "j", "enabled": "0", "all": 1}).enabled
+    assert not responses.parse_backup_job({"id": "j", "enabled": "0", "all": 1}).enabled
 
 
 def test_names_of_a_hosts_file() -> None:
     text = "127.0.0.1 localhost # x\n# 1.2.3.4 gone\n192.0.2.20 NAS.lab nas\n"
-    assert answers.parse_etc_hosts_names({"data": text}) == ("localhost", "nas", "nas.lab")
+    assert responses.parse_etc_hosts_names({"data": text}) == ("localhost", "nas", "nas.lab")
 
 
 class TestConfigurations:

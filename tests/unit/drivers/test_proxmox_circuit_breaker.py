@@ -19,7 +19,7 @@ from blackstart.drivers.proxmox.api import (
     interleave_by_node,
     node_in_path,
 )
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from tests.support.servers.tls_server import Asked, Authority, Reply, Server

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from tests.support.servers.tls_server import Authority, Reply, Server
 from tests.support.vendors.pve_responses import data, needs_captures, replay

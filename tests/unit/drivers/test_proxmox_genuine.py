@@ -15,8 +15,8 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.proxmox.access import fetch_hidden_paths, request_as_fact
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
-from blackstart.drivers.proxmox.look import ProxmoxLook
-from blackstart.drivers.proxmox.questions import ProxmoxQuestions
+from blackstart.drivers.proxmox.queries import ProxmoxQuestions
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.hypervisors.proxmox_facts import Pool

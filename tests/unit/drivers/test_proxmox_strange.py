@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.snapshot import ProxmoxLook
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.bounded import with_remote_timeout
 from blackstart.drivers.ssh import exchange
 from blackstart.drivers.ssh import link as ssh
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
+from blackstart.drivers.timeouts import with_remote_timeout
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from tests.support.servers import sshd as server
 from tests.support.servers.sshd import Sshd

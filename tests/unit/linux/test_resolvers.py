@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from blackstart.observe.collect.here import _read_resolvers
 from blackstart.observe.collect.host.names import read_resolvers
+from blackstart.observe.collect.local_machine import _read_resolvers
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.subject import Unknown
 from blackstart.observe.hoststate.subjects.clients import NAME_SERVERS

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from blackstart.drills.faults.own import custom_fault
+from blackstart.drills.faults.custom import custom_fault
 from blackstart.errors import InventoryError
 from blackstart.loader.inventory import load
 from blackstart.model.faults import table

@@ -16,11 +16,11 @@ from blackstart.observe.hoststate.assessment import assess
 from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.findings import book
+from blackstart.reports.findings import store
 from blackstart.reports.history.verifications import read_log, read_result
 from blackstart.verify.automation.watch.state import read_state, write_state
 from blackstart.verify.automation.watch.twins import hosts_due_for_twin
-from blackstart.verify.verification.memory import read_memory, update_memory
+from blackstart.verify.verification.stored_states import read_memory, update_memory
 from tests.support.copies import twin_states
 from tests.support.paths import ROOT
 from tests.support.verify.stored_findings import accept, failure, recorded, run
@@ -53,7 +53,7 @@ def released():
 
 
 @pytest.mark.parametrize(
-    "read", [read_memory, read_result, read_log, read_watch, load_state, book.read]
+    "read", [read_memory, read_result, read_log, read_watch, load_state, store.read]
 )
 def test_loader_distinguishes_missing_damaged_newer_and_unreadable_files(read):
     missing = read(WATCH)
@@ -81,9 +81,9 @@ def test_loader_distinguishes_missing_damaged_newer_and_unreadable_files(read):
         (WATCH, read_watch, write_state, (2, 4)),
         (
             FINDINGS,
-            book.read,
-            lambda record: book.update_under_lock(
-                FINDINGS, lambda _: book.with_new_runs(record, Path("drills"))
+            store.read,
+            lambda record: store.update_under_lock(
+                FINDINGS, lambda _: store.with_new_runs(record, Path("drills"))
             ),
             (2, 6),
         ),
@@ -111,7 +111,7 @@ def test_released_host_state_shows_a_loss_but_raises_no_false_alarm(released):
 
 
 def test_released_finding_gets_its_origin_path_and_services(released):
-    for (finding,) in (read_watch(WATCH).problems, book.read(FINDINGS).findings[0].results):
+    for (finding,) in (read_watch(WATCH).problems, store.read(FINDINGS).findings[0].results):
         assert (finding.origin, finding.path) == (Origin.TWIN, "hosts/nas/units/cron.service")
         assert finding.services == ("cron.service",)
 
@@ -120,8 +120,8 @@ def test_watch_repeats_a_twin_after_a_change_only_while_the_record_has_its_failu
     twins, inventory = read_watch(WATCH).twins, twin_states.baseline().inventory
     changed = {"nas": SimpleNamespace(is_complete=True, digest="other")}
     due = partial(hosts_due_for_twin, "weekly", inventory, twins, changed, twins["nas"].booted)
-    assert [*due(book=book.read(FINDINGS))] == ["nas"]
-    assert due(book=book.Book(site="home")) == {}
+    assert [*due(book=store.read(FINDINGS))] == ["nas"]
+    assert due(book=store.Book(site="home")) == {}
 
 
 @pytest.mark.skipif(not REAL_SITE.exists(), reason="no recorded files in ../shared/released")
@@ -145,7 +145,7 @@ def test_real_site_of_the_previous_release_opens_whole():
     (drill,) = Path("reports/drills").iterdir()
     assert (read_directory(drill).unreadable, write_files(drill).verdict) == ((), "fail")
     # The services come from the drill's host-states.json, which has format 1.
-    findings = book.load_current_findings(drill.parent, "home").open_findings
+    findings = store.load_current_findings(drill.parent, "home").open_findings
     (loss,) = (finding for finding in findings if finding.claim == "came-back")
     assert loss.details.services
     assert all(service in loss.problem for service in loss.details.services)
@@ -165,7 +165,7 @@ def test_site_of_the_release_without_clusters_opens_whole():
     CliRunner().invoke(blackstart, ["history", "--page", "page.html", "--inventory", "site.yaml"])
     assert "UNREADABLE" not in Path("page.html").read_text()
     assert read_log(Path("reports/verify/history/home.json")).runs
-    assert book.read(FINDINGS).findings
+    assert store.read(FINDINGS).findings
     for drill in Path("reports/drills").iterdir():
         assert (read_directory(drill).unreadable, write_files(drill).verdict) == ((), "pass")
     for file in [*MEMORY.parent.glob("*.json")]:

@@ -18,7 +18,7 @@ from blackstart.errors import TimedOut, Unproven, UsageError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
-from blackstart.observe.collect.looking import ALL, FACTS, HOSTS, take_snapshots
+from blackstart.observe.collect.snapshots import ALL, FACTS, HOSTS, take_snapshots
 from blackstart.plugin import census, engine
 from tests.support.servers import sshd
 from tests.support.servers.dask_cluster import BOUND_S, Cluster, until

@@ -14,7 +14,7 @@ from blackstart.errors import Refusal
 from blackstart.model.results.verdict import Verdict
 from blackstart.plugin import known_state
 from blackstart.practice.simulation.world import World
-from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.findings.tracked_finding import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.verify.automation.schedule import Schedule
 from tests.support.drills.harness import Harness

@@ -9,8 +9,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from blackstart.drills.faults.own import custom_fault
-from blackstart.drills.safety.terms import unused_path
+from blackstart.drills.faults.custom import custom_fault
+from blackstart.drills.safety.options import unused_path
 from blackstart.model.faults import table
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import SCENARIO, inventory_text, run

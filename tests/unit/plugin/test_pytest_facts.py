@@ -12,7 +12,7 @@ import pytest
 from blackstart.drivers.base import Site
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-from blackstart.plugin import looking as pytest_facts
+from blackstart.plugin import fact_fixtures as pytest_facts
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.sites import proxmox_site as well
 from tests.support.sites.inventories import small_site

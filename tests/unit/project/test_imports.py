@@ -31,7 +31,7 @@ ONLY_BY = {"rack": {"locate"}, "simulation": set(), "twin": {"rack"}}
 """Packages that only these may import, besides the entry points."""
 ABOVE_ALL = {"api", "facts", "helpers", "plugin", "cli", "__init__", "__main__"}
 """These import any part but the rack, which is an application of the product."""
-NAMES_THE_RACK = {"cli/main.py", "practice/replay/bench.py"}
+NAMES_THE_RACK = {"cli/main.py", "practice/replay/rack_control.py"}
 """By a text: the command ``rack``, and processes of their own for replays on the rack."""
 
 

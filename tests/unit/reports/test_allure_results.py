@@ -18,8 +18,8 @@ from blackstart.reports.drill.allure_results import (
     write_metadata,
     write_result,
 )
+from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import summarise
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make

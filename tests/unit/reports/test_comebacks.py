@@ -9,7 +9,7 @@ from typing import Any
 from blackstart.drills.safety.journal import FILE_NAME, Journal
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict
 from blackstart.predict.forecast.model import STEP, Forecast, Occasion
-from blackstart.reports.drill.earlier import boot_recovery_history, past_drills
+from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
 

@@ -33,8 +33,8 @@ from blackstart.reports.evidence.pack import (
     verify_pack,
     verify_signature,
 )
-from blackstart.reports.findings.book import load_current_findings
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.store import load_current_findings
+from blackstart.reports.findings.tracked_finding import Deficiency
 from tests.support.reports.drill_directory import Story, make
 
 ODD = "<script>alert('x')</script> & \x1b[31m"

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.engine.preflight import known_backups
-from blackstart.drills.safety.afterwards import TOLD, append_to_finished_journal
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.lease import hold_site_lock
+from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
+from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
 from blackstart.model.hypervisors.proxmox_facts import Volume

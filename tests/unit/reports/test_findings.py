@@ -20,7 +20,7 @@ from blackstart.model.results.finding import Breaks, Finding, Severity
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import (
+from blackstart.reports.findings.store import (
     Book,
     findings_file,
     load_current_findings,
@@ -28,8 +28,8 @@ from blackstart.reports.findings.book import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.reports.findings.deficiency import Deficiency, Run, apply_runs, run_of_verify
 from blackstart.reports.findings.table import print_findings
+from blackstart.reports.findings.tracked_finding import Deficiency, Run, apply_runs, run_of_verify
 from blackstart.runtime.shipped import resolve_shipped
 from tests.support.reports.drill_directory import Story, make
 

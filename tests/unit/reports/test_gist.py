@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import key_points_of
+from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.summary import summarise
 from tests.support.reports.drill_directory import Story, make
 

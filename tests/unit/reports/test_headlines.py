@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.reports.drill.terminal import Headlines
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make

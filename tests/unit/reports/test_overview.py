@@ -12,10 +12,10 @@ import pytest
 
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill.allure_results import environment, environments
+from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.overview import Allure, page
-from blackstart.reports.drill.story import html_description
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page as drill_page
 from tests.support.reports import drill_directory as told

@@ -15,7 +15,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
+from blackstart.reports.findings.store import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.reports.history.record import Missed, note_missed
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring

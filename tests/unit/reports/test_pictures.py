@@ -15,7 +15,7 @@ from blackstart.reports.drill import timeline
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import EvidenceFiles, write_files
 from blackstart.reports.drill.summary import summarise
-from blackstart.reports.drill.track import Row, order_timeline_rows
+from blackstart.reports.drill.timeline_table import Row, order_timeline_rows
 from blackstart.ui import style
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make

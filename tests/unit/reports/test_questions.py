@@ -28,7 +28,7 @@ from blackstart.predict.forecast.model import (
 )
 from blackstart.predict.forecast.report import measured_score, notes
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.gist import describe_gaps
+from blackstart.reports.drill.key_points import describe_gaps
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.terminal import brief_result_lines, show

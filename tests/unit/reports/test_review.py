@@ -19,7 +19,7 @@ from blackstart.reports.drill.allure import render
 from blackstart.reports.drill.allure_results import write_result
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.trend import describe_trend
-from blackstart.reports.findings import book
+from blackstart.reports.findings import store
 from blackstart.reports.history.record import STORED_DRILLS, Attempt, Line, history
 from blackstart.reports.reasons import shorten_reason
 from blackstart.verify.automation.publish import render_page
@@ -85,10 +85,10 @@ def test_passed_drills_on_the_rack_are_a_pass_whatever_another_site_has_failed(s
 
 def test_closed_finding_keeps_its_cause_repair_and_retest(site):
     failed = load_cpu(site, "app", change=failing("ledger"))
-    current = book.load_current_findings(DRILLS, "home")
+    current = store.load_current_findings(DRILLS, "home")
     ids, noon = [current.findings[0].id], datetime(2026, 1, 2, 12, tzinfo=UTC)
-    repaired = book.repaired_by_owner(current, ids, noon)
-    book.update_under_lock(book.findings_file(DRILLS, "home"), lambda _: repaired)
+    repaired = store.repaired_by_owner(current, ids, noon)
+    store.update_under_lock(store.findings_file(DRILLS, "home"), lambda _: repaired)
     assert "ledger.service on app: repaired, awaits its retest" in text_of(overview())
     load_cpu(site, "app")
     load_cpu(site, "app", change=failing("ledger"))

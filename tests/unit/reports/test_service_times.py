@@ -6,13 +6,13 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.results.host_comparison import HostComparison
+from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.earlier import past_drill
-from blackstart.reports.drill.gist import key_points_of, recovery_s
-from blackstart.reports.drill.story import html_description
+from blackstart.reports.drill.key_points import key_points_of, recovery_s
+from blackstart.reports.drill.previous_times import past_drill
 from blackstart.reports.drill.summary import summary_of, write_summary
 from blackstart.reports.drill.terminal import Line, brief_result_lines, lines
-from blackstart.reports.drill.track import timeline_of
+from blackstart.reports.drill.timeline_table import timeline_of
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import slower_recoveries

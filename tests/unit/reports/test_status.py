@@ -19,7 +19,7 @@ from blackstart.model.values.ages import format_age
 from blackstart.predict.power.page import save_forecast
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary
-from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.findings.tracked_finding import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history import verifications
 from blackstart.runtime.shipped import resolve_shipped

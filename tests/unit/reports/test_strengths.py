@@ -15,18 +15,18 @@ from blackstart.model.faults.strength import Strength
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.predict.forecast.estimates import operation_key
 from blackstart.reports.drill.contents import load_report_contents
-from blackstart.reports.drill.earlier import past_drills
-from blackstart.reports.findings.book import (
+from blackstart.reports.drill.previous_times import past_drills
+from blackstart.reports.findings.store import (
     closed_by_owner,
     findings_file,
     load_current_findings,
     update_under_lock,
 )
-from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.reports.findings.tracked_finding import Deficiency
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import History, history
 from blackstart.verify.automation.publish import read_status, render_page, write_metrics
-from blackstart.verify.verification.recall import with_open_failures
+from blackstart.verify.verification.open_failures import with_open_failures
 from tests.support.reports.stored_site import INVENTORY, TEXT, TODAY, StoredSite, failing, lasting
 
 NOW = datetime(2026, 6, 1, tzinfo=UTC)

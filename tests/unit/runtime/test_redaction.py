@@ -14,9 +14,9 @@ from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drills.invariants import mounts_answer
 from blackstart.drills.safety.journal import Reading, read
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
-from blackstart.drivers.proxmox.answers import redacted_config_strings
+from blackstart.drivers.proxmox.responses import redacted_config_strings
 from blackstart.drivers.sections import SectionOutput
 from blackstart.errors import Rejected
 from blackstart.model.snapshots.facts import Mount, SiteFacts

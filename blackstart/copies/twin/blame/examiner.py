@@ -11,8 +11,8 @@ from dataclasses import replace
 from blackstart.copies.twin.blame import declared
 from blackstart.copies.twin.blame.decision import Ruling, own_fault
 from blackstart.copies.twin.blame.inquiry import TWIN_SECTIONS, Inquiry, Suspect
-from blackstart.copies.twin.blame.lacks import inherit_lacks, may_need_backend
 from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.missing_resources import inherit_lacks, may_need_backend
 from blackstart.copies.twin.blame.services import (
     Service,
     Status,

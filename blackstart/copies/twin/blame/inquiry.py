@@ -12,8 +12,8 @@ from operator import or_
 from blackstart.copies.twin.blame import decision
 from blackstart.copies.twin.blame.decision import Case, Ruling, Surroundings
 from blackstart.copies.twin.blame.experiment import LIMIT_S, Experiment, Run, Subject
-from blackstart.copies.twin.blame.lacks import remote_mounts, server_of
 from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.missing_resources import remote_mounts, server_of
 from blackstart.copies.twin.blame.services import Service, Status
 from blackstart.copies.twin.blame.usage import SH, Held, hardware_devices, with_prefix
 from blackstart.copies.twin.machine import Machine

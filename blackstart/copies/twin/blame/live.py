@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.copies.twin.blame import history
-from blackstart.copies.twin.blame.lacks import remote_mounts
+from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.services import services_behind
 from blackstart.copies.twin.blame.usage import Usage, read_usage, resolve
 from blackstart.copies.twin.loss import Loss

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 
 from blackstart.copies.twin.blame.decision import Missing
-from blackstart.copies.twin.blame.lacks import server_of, upstreams_of
+from blackstart.copies.twin.blame.missing_resources import server_of, upstreams_of
 from blackstart.copies.twin.loss import Loss
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory

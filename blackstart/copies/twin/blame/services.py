@@ -12,7 +12,7 @@ from datetime import datetime
 from itertools import accumulate
 from typing import Any
 
-from blackstart.copies.twin.blame.lacks import servers_behind, upstream_sockets
+from blackstart.copies.twin.blame.missing_resources import servers_behind, upstream_sockets
 from blackstart.drivers import sections
 from blackstart.linux.systemd import parse_blocks
 from blackstart.observe.hoststate.causes import owner_of

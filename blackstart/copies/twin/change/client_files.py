@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.ssh import config
 from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import BlackstartError
 from blackstart.pace import paced
 

@@ -11,9 +11,9 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.errors import DriverError, Unproven
 from blackstart.predict.upgrades.collect_guest import parse_engine, query_registries, read_sources
 from blackstart.predict.upgrades.downloads import NOT_FOUND, HttpError
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.jobs import SHELL
 from blackstart.predict.upgrades.model import Image
-from blackstart.predict.upgrades.parcel import Parcel
 from blackstart.predict.upgrades.registry import Reference, fetch_image, remedy_for
 
 SH = ShellFile(__file__)

@@ -22,8 +22,8 @@ from blackstart.copies.twin.link import Link
 from blackstart.copies.twin.upgrade.session import Session
 from blackstart.drivers.sections import ShellFile
 from blackstart.pace import paced
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.jobs import SHELL
-from blackstart.predict.upgrades.parcel import Parcel
 
 SH = ShellFile(__file__)
 DIRECTORY = "/var/cache/blackstart-change"

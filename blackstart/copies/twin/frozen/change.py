@@ -13,10 +13,10 @@ from blackstart.copies.twin.frozen.planning import CONSENT
 from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility, manual_command
 from blackstart.drills.safety.deadman import DeadMen, Renewal
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
 from blackstart.drills.safety.open_faults import CLOSED, PLANNED, unregister_closed_drills
-from blackstart.drills.safety.place import machine_directory, user_at_host
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory, user_at_host
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError, Refusal, Rejected, Unproven

@@ -15,7 +15,7 @@ from blackstart.copies.twin.frozen.planning import plan
 from blackstart.copies.twin.host import Host
 from blackstart.copies.twin.reader import OpenStream, Reader
 from blackstart.drills.safety.halt import halt_reason
-from blackstart.drills.safety.place import machine_directory
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import every
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven

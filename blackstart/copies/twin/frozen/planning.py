@@ -11,7 +11,7 @@ from blackstart.copies.twin.frozen import btrfs, lvm, zfs
 from blackstart.copies.twin.frozen.layout import Layout, Source, read_layout
 from blackstart.copies.twin.host import Host
 from blackstart.drills.safety.halt import halt_reason
-from blackstart.drills.safety.place import machine_directory
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.site.inventory import Inventory

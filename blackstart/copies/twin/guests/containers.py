@@ -8,8 +8,8 @@ from functools import partial
 from ipaddress import IPv4Interface, ip_interface
 
 from blackstart.copies.twin.blame.examiner import Examiner, clean
-from blackstart.copies.twin.blame.lacks import remote_mounts
 from blackstart.copies.twin.blame.live import LiveHost
+from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.usage import read_usage, resolve
 from blackstart.copies.twin.comparison import NOT_COMPARED, Baseline
 from blackstart.copies.twin.host import Host

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.blame.lacks import remote_mounts
+from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.comparison import Baseline
 from blackstart.copies.twin.emulator import X86
 from blackstart.copies.twin.guests import containers, images, starts, survey

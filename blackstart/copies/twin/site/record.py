@@ -9,8 +9,8 @@ from pathlib import Path
 
 from blackstart.drills.engine.preflight import STAND_INS
 from blackstart.drills.safety.journal import Journal, site_fields
-from blackstart.drills.safety.place import user_at_host
-from blackstart.drills.safety.terms import unused_path
+from blackstart.drills.safety.options import unused_path
+from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.time import SystemClock
 from blackstart.model.results.reasons import Reason
 from blackstart.model.results.verdict import Judgement, Verdict

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.drills.safety.place import VARIABLE as STATE
+from blackstart.drills.safety.state_directory import VARIABLE as STATE
 from blackstart.errors import Refusal, Unproven
 from blackstart.runtime.signals import run_forwarding_signals
 

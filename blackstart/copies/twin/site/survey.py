@@ -9,7 +9,7 @@ from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 
-from blackstart.copies.twin.blame.lacks import remote_mounts
+from blackstart.copies.twin.blame.missing_resources import remote_mounts
 from blackstart.copies.twin.blame.usage import Usage, read_usage
 from blackstart.copies.twin.emulator import ARM
 from blackstart.copies.twin.host import SECTIONS as HARDWARE
@@ -18,7 +18,7 @@ from blackstart.copies.twin.site.lans import Ip
 from blackstart.drills.faults.running_guests import RunningGuest, list_running_guests
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import option_values, parse_mountinfo
 from blackstart.model.hypervisors.guest_ids import find_declared_guest

@@ -12,6 +12,7 @@ from blackstart.errors import Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.collect_guest import read_package_upgrade
 from blackstart.predict.upgrades.downloads import fetch_package
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.installed import (
     Installed,
     deviations_from_plan,
@@ -20,7 +21,6 @@ from blackstart.predict.upgrades.installed import (
 from blackstart.predict.upgrades.job_log import Log
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
 from blackstart.predict.upgrades.model import Upgrade
-from blackstart.predict.upgrades.parcel import Parcel
 
 SH = ShellFile(__file__)
 DIRECTORY = PLACES["packages"]

@@ -10,8 +10,8 @@ from blackstart.copies.twin.upgrade.session import Session
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import read_sources
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.jobs import SHELL
-from blackstart.predict.upgrades.parcel import Parcel
 
 SH = ShellFile(__file__)
 DIRECTORY = "/var/cache/apt/blackstart-lists"

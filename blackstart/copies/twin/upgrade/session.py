@@ -16,9 +16,9 @@ from blackstart.copies.twin.reader import Stream
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven, Unreachable
 from blackstart.pace import paced
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.job_log import Log, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL, Job, JobState
-from blackstart.predict.upgrades.parcel import Parcel
 
 COMMAND_S = paced(180.0)
 SILENCE_S = paced(300.0)

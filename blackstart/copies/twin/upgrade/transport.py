@@ -16,7 +16,7 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import AptSources
 from blackstart.predict.upgrades.downloads import HttpError, fetch_index
-from blackstart.predict.upgrades.parcel import Parcel
+from blackstart.predict.upgrades.file_transfer import Parcel
 
 SH = ShellFile(__file__)
 NOT_A_SOURCE = "blackstart fetches only files of the apt sources"

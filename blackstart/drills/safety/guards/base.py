@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drills.faults.daemons import MAAS_DHCP
+from blackstart.drills.preconditions.dependents import Reach
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
 from blackstart.drills.preconditions.problem import Effect
-from blackstart.drills.preconditions.reach import Reach
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, skipped_hosts_note
 from blackstart.drills.safety.guards.undeclared import undeclared_problems
 from blackstart.model.faults.drift_mark import MARK, print_marker_command

@@ -12,7 +12,7 @@ from blackstart.drills.safety.guards.base import GuardResult, Pass, Request
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError
 from blackstart.model.faults.parameters import BY_NAME, UNITS, Value, is_at_least

@@ -10,7 +10,7 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas_clients import affected_mounts
 from blackstart.drills.preconditions.open_writes import MAX_HARD_WAIT_S, Outage, WritesAtRisk
 from blackstart.drills.safety.guards.base import GuardResult, Pass, Request, unreadable_refusal
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import ShareScope, kind_of

@@ -9,21 +9,20 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Section, SectionOutput, run
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_ssh_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
 from blackstart.observe.collect.host.access import with_access_checks
-from blackstart.observe.collect.host.acts import ACTS
+from blackstart.observe.collect.host.boot_commands import ACTS
 from blackstart.observe.collect.host.boot_files import BOOT_FILES
-from blackstart.observe.collect.host.bound import BOUND
-from blackstart.observe.collect.host.by_hand import BY_HAND
-from blackstart.observe.collect.host.checkers import CHECKERS
+from blackstart.observe.collect.host.bound_addresses import BOUND
 from blackstart.observe.collect.host.conditions import CONDITIONS
+from blackstart.observe.collect.host.config_tests import CHECKERS
 from blackstart.observe.collect.host.device_drivers import DEVICE_DRIVERS
 from blackstart.observe.collect.host.docker import DOCKER
 from blackstart.observe.collect.host.files import files_section
@@ -31,6 +30,7 @@ from blackstart.observe.collect.host.firewall import FIREWALL
 from blackstart.observe.collect.host.ifupdown import IFUPDOWN
 from blackstart.observe.collect.host.kernel import KERNEL
 from blackstart.observe.collect.host.machine import MACHINE
+from blackstart.observe.collect.host.manual_changes import BY_HAND
 from blackstart.observe.collect.host.modules import MODULES
 from blackstart.observe.collect.host.mounts import MOUNTS
 from blackstart.observe.collect.host.names import NAMES
@@ -38,13 +38,13 @@ from blackstart.observe.collect.host.network import NETWORK
 from blackstart.observe.collect.host.networks import NETWORKS
 from blackstart.observe.collect.host.podman import PODMAN
 from blackstart.observe.collect.host.remote_unlock import REMOTE_UNLOCK
+from blackstart.observe.collect.host.runtime_settings import UNWRITTEN, with_nat_rules
 from blackstart.observe.collect.host.selinux import SELINUX
 from blackstart.observe.collect.host.services import SERVICES
 from blackstart.observe.collect.host.ssh_login import SSH_LOGIN
 from blackstart.observe.collect.host.storage import STORAGE
 from blackstart.observe.collect.host.subject import Reader
 from blackstart.observe.collect.host.units import UNITS
-from blackstart.observe.collect.host.unwritten import UNWRITTEN, with_nat_rules
 from blackstart.observe.collect.host.upgrades import UPGRADES
 from blackstart.observe.collect.host.ups import UPS
 from blackstart.observe.collect.host.volatile_files import VOLATILE_FILES

@@ -15,8 +15,8 @@ from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.drivers.timeouts import observe
 from blackstart.model.firewall.connections import (
     EPHEMERAL,
     MOST_SOURCES,

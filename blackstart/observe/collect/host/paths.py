@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Iterable, Sequence
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import (
     NotUnderstood,
     Section,
@@ -15,6 +14,7 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
+from blackstart.drivers.timeouts import observe
 from blackstart.model.snapshots.readiness import HostFiles
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced

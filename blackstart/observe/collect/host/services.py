@@ -15,7 +15,7 @@ from typing import Any, Literal
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell_section
 from blackstart.model.hosts.services import ChangedService, MissingServiceDependency, RejectedUnit
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.host.seal import with_read_only_mounts
+from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
 from blackstart.observe.collect.host.subject import Lines, Reader, Subject
 from blackstart.observe.collect.host.unit_settings import for_each_service
 

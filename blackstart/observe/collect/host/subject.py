@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, NoReturn, TypeVar
 
-from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import NO_RIGHT, Section, SectionOutput
+from blackstart.drivers.timeouts import observe
 from blackstart.errors import Rejected
 from blackstart.model.results.cause import Cause, needs_root_cause, no_systemd_cause
 from blackstart.model.values.observed import Observed, propagate_unknown

@@ -5,7 +5,7 @@ written. They need Python 3.9 and only its standard library, and print counts an
 
 - ``main`` runs the steps, each as ``jobs`` in child processes with a timeout.
 - ``services`` finds what runs, with ``processes``, ``containers``, ``pods`` and ``mounts``.
-- ``asking``: ``listeners`` and ``web_servers`` identify each listener and choose its requests,
+- ``request_plan``: ``listeners`` and ``web_servers`` identify each listener and choose its requests,
   which ``web`` and ``protocols`` send. ``actions`` marks the paths that must get none.
   ``greetings`` identifies the servers that get only a greeting, which ``dialogues`` exchanges.
 - ``data``: ``directories`` finds the directories in use, ``walk`` counts their files, ``disks``

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 
 from blackstart.observe.hoststate.agent.accounts import read_admins
-from blackstart.observe.hoststate.agent.asking import read_answers
 from blackstart.observe.hoststate.agent.behaviour import read_behaviour
 from blackstart.observe.hoststate.agent.clients import start_clients
 from blackstart.observe.hoststate.agent.daemons import read_daemons, read_programs
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.agent.data import read_databases, read_directo
 from blackstart.observe.hoststate.agent.deferred import read_deferred_jobs
 from blackstart.observe.hoststate.agent.jobs import Json
 from blackstart.observe.hoststate.agent.network_mounts import read_network_mounts
+from blackstart.observe.hoststate.agent.request_plan import read_answers
 from blackstart.observe.hoststate.agent.services import Services
 from blackstart.observe.hoststate.agent.shares import read_kernel_exports
 from blackstart.observe.hoststate.agent.sockets import read_sockets

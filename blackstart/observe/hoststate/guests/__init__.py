@@ -6,7 +6,7 @@
 - ``compare.py`` compares two reads, with ``stopped.py`` for a guest that does not run, ``boot.py``
   for the boot of a virtual machine, and ``inside.py`` for what runs in a guest.
   ``resources.py`` leaves out what the host has only for a guest.
-- ``screenshots.py`` reads a screen: ``screen.py`` turns it into text, and ``dead_ends.py`` lists
+- ``screenshots.py`` reads a screen: ``screen.py`` turns it into text, and ``boot_errors.py`` lists
   the messages of a failed boot.
 - ``commands.py`` has the commands that fixes suggest.
 """

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from enum import Enum
 
 from blackstart.observe.hoststate.guests import commands
-from blackstart.observe.hoststate.guests.dead_ends import find_guest_dead_end
+from blackstart.observe.hoststate.guests.boot_errors import find_guest_dead_end
 from blackstart.observe.hoststate.guests.model import Activity, Guest
 from blackstart.observe.hoststate.guests.pair import GuestPair
 

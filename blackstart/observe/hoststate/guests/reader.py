@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_shell import GuestRunner
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.values.observed import Observed, unknown_fact

@@ -9,7 +9,7 @@ from contextlib import suppress
 from urllib.parse import quote
 
 from blackstart.observe.hoststate.guests.boot import KERNEL_BYTES, has_booted, missing_signs
-from blackstart.observe.hoststate.guests.dead_ends import GUEST_DEAD_ENDS
+from blackstart.observe.hoststate.guests.boot_errors import GUEST_DEAD_ENDS
 from blackstart.observe.hoststate.guests.model import Guest, Screen
 from blackstart.observe.hoststate.guests.png import to_ppm
 from blackstart.observe.hoststate.guests.screen import (

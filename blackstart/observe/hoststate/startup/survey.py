@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.observe.hoststate.model import HostState

@@ -11,8 +11,8 @@ from blackstart.errors import Refusal
 from blackstart.practice.rack import host, ssh, status
 from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, Defect
 from blackstart.practice.rack.demo.prefetch import installing_allure
+from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.errors import HostError, MachineError
-from blackstart.practice.rack.home import cache
 from blackstart.practice.rack.location import RackLocation
 from blackstart.practice.rack.topology import DEMO
 from blackstart.reports.drill.summary import stored_summary

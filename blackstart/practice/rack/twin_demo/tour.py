@@ -14,8 +14,8 @@ from typing import Any
 
 from blackstart.copies.twin import debian, emulator
 from blackstart.practice.rack import host as computer
+from blackstart.practice.rack.directories import cache
 from blackstart.practice.rack.errors import MachineError
-from blackstart.practice.rack.home import cache
 from blackstart.practice.rack.phases import Phases
 from blackstart.practice.rack.twin_demo import image
 from blackstart.practice.rack.twin_demo.host import DemoHost, running_demo_host

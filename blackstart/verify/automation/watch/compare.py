@@ -12,7 +12,7 @@ from blackstart.model.results.finding import CAME_BACK, Finding, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.measurements import mask_measurements
-from blackstart.reports.findings.deficiency import OWNER, UNDECLARED, VERIFY
+from blackstart.reports.findings.tracked_finding import OWNER, UNDECLARED, VERIFY
 
 
 @dataclass

@@ -17,7 +17,7 @@ from pydantic import AwareDatetime
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.values.observed import Record
 

@@ -9,13 +9,13 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
 from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.timeouts import gather
 from blackstart.errors import Rejected, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
-from blackstart.verify.verification.memory import HostMemory, memory_file, read_memory
 from blackstart.verify.verification.previous_boot import Boot, read_boot
+from blackstart.verify.verification.stored_states import HostMemory, memory_file, read_memory
 
 INTERVAL_S = 60.0
 MOST_RUNS = 5

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import click
 
-from blackstart.drills.safety.lease import is_drill_running
+from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.stored import DamagedFile
 from blackstart.model.results.finding import Finding, decide, is_critical_failure
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.reports.findings.store import Book, load_current_findings
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.redaction import mask

@@ -9,7 +9,7 @@ from blackstart.model.hosts.races import RACES
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.store import Book
 from blackstart.verify.automation.watch.fingerprint import Fingerprint
 from blackstart.verify.automation.watch.state import TwinResult
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from blackstart.drills.safety.lease import is_drill_running
+from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import Unproven
 from blackstart.model.results.finding import Breaks, Finding, Origin, Severity
 from blackstart.model.results.verdict import Verdict

@@ -21,10 +21,10 @@ from blackstart.copies.rehearsal.upgrade_model import Trial
 from blackstart.drivers.local import LocalRunner
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import World
+from blackstart.predict.upgrades.file_transfer import Parcel
 from blackstart.predict.upgrades.installed import Installed, removed_manual_packages
 from blackstart.predict.upgrades.job_log import Log, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
-from blackstart.predict.upgrades.parcel import Parcel
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.sites.simulated import site_of
 

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.copies.twin import probes
 from blackstart.copies.twin.blame.examiner import Examiner
-from blackstart.copies.twin.blame.lacks import UNSAVED_KEYS, inherit_lacks
+from blackstart.copies.twin.blame.missing_resources import UNSAVED_KEYS, inherit_lacks
 from blackstart.copies.twin.comparison import CHECKS
 from blackstart.copies.twin.loss import (
     CUSTOM,

@@ -14,7 +14,7 @@ from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.loader.inventory import parse
 from blackstart.model.values.observed import Observed
-from blackstart.observe.collect.offers import OfferListener
+from blackstart.observe.collect.dhcp_offers import OfferListener
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.harness import Harness

@@ -15,7 +15,7 @@ from blackstart.drills.invariants import (
     containers_run,
 )
 from blackstart.drills.safety.guard import GUARDS
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.errors import Refusal
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.drills.bench import Bench

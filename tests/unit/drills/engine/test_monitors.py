@@ -10,13 +10,13 @@ import pytest
 from blackstart import alert_fires, guests_boot, reboot
 from blackstart.drills.engine import Drill, DrillFailed
 from blackstart.drills.engine.recover import Recovering
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.errors import Refusal
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.site.monitors import Monitors
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.practice.simulation.world import World
-from blackstart.reports.drill import question_table, track, trend
+from blackstart.reports.drill import question_table, timeline_table, trend
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import summary_of
@@ -65,7 +65,7 @@ def test_drill_reports_the_alert_and_writes_nothing(tmp_path, monkeypatch):
     summary, page = summary_of(lab.recorded), Element("body")
     printed = {line.label: line.text for line in lines(summary, lab.recorded.directory)}
     assert "sent a webhook after" in printed["alerting"]
-    track.draw(page, track.timeline_of(lab.recorded, summary))
+    timeline_table.draw(page, timeline_table.timeline_of(lab.recorded, summary))
     question_table.add_questions(page, rows_of_drill(lab.recorded, summary))
     for line in history(lab.site.inventory, tmp_path / "drills", date.today()).lines:
         trend.add_chart(page, line)

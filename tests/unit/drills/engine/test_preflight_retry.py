@@ -9,7 +9,7 @@ import pytest
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.invariants import guests_boot
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.errors import Refusal
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.practice.simulation.world import World

@@ -15,7 +15,7 @@ import pytest
 from blackstart.drills.engine import recover
 from blackstart.drills.faults.base import PLAN
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.lease import hold_site_lock
+from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import JournalError, Refusal, TimedOut
 from blackstart.practice.simulation.world import World
 from tests.support.drills.fault_families import fault_of, shared_site

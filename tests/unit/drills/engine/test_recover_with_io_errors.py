@@ -94,7 +94,7 @@ def test_recover_command_reverts_the_fault_when_a_full_disk_prevents_creating_th
     def refuse(*_: object) -> None:
         raise NO_SPACE
 
-    with patch("blackstart.drills.safety.lease.open_shared", refuse):
+    with patch("blackstart.drills.safety.site_lock.open_shared", refuse):
         roll_back(harness)
 
 

@@ -10,7 +10,7 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import power_cut
 from blackstart.drills.invariants import guests_boot
 from blackstart.drills.safety.journal import Reading, read
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.errors import Refusal
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from blackstart.practice.simulation.world import World

@@ -13,7 +13,7 @@ from blackstart.drills.engine.rollback import REVERT_ATTEMPTS, Rollback
 from blackstart.drills.faults.base import FaultPlan, Proof
 from blackstart.drills.faults.planned_undo import PlannedUndo, run_undo_actions
 from blackstart.drills.safety.journal import Journal, read
-from blackstart.drills.safety.terms import Note, NoteKind
+from blackstart.drills.safety.options import Note, NoteKind
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.errors import DriverError, JournalError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.deadman import DeadMan

@@ -11,7 +11,7 @@ from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.engine.source import parse_source_file
 from blackstart.drills.safety.journal import read as read_journal
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.errors import Refusal, ScenarioError
 from blackstart.practice.simulation.world import World
 from tests.support.drills.harness import Watcher

@@ -12,8 +12,8 @@ from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.safety.halt import halt
 from blackstart.errors import Refusal
 from blackstart.practice.simulation.world import World
+from blackstart.reports.drill.allure_steps import measured_parameters
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.story import measured_parameters
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.fault_families import shared_site

@@ -7,8 +7,10 @@ from dataclasses import replace
 import pytest
 
 from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.image_sync_under_pressure import (
+    sync_maas_images_under_memory_pressure,
+)
 from blackstart.drills.faults.memory_fill import Unmount
-from blackstart.drills.faults.pressed_sync import sync_maas_images_under_memory_pressure
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.errors import Rejected
 from blackstart.model.faults.deadman import DeadMan

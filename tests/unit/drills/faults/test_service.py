@@ -18,7 +18,7 @@ from blackstart.model.hosts.service_units import (
     DOCKER_UNITS,
     MAAS_UNITS,
 )
-from blackstart.practice.simulation.lines import parse_unit_state_query
+from blackstart.practice.simulation.command_patterns import parse_unit_state_query
 from tests.support.hosts.scripted_runner import Rule, Scripted, scripted
 
 REGION = ("named", "maas-apiserver", "maas-regiond")

@@ -14,7 +14,7 @@ from blackstart.drills.faults.steps import example_steps, step_classes_by_kind
 from blackstart.drivers.base import Site
 from blackstart.model.faults.deadman import DeadMan
 from blackstart.model.faults.steps import Change, Step, Undo
-from blackstart.practice.simulation.lines import recognise_step
+from blackstart.practice.simulation.command_patterns import recognise_step
 from tests.support.hosts.scripted_runner import scripted
 
 RELEASED_UNDO = [

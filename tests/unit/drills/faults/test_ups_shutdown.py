@@ -12,13 +12,13 @@ from blackstart.drills.faults.ups_shutdown import ups_shutdown
 from blackstart.drills.invariants import guests_boot
 from blackstart.drills.safety.guards.base import Pass, Request
 from blackstart.drills.safety.guards.witness import Witnessed
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.base import PowerState
 from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.practice.simulation.drivers import SimulatedPower, simulated_site
 from blackstart.practice.simulation.world import Lies, World
-from blackstart.reports.drill.earlier import measured_stops
+from blackstart.reports.drill.previous_times import measured_stops
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.fault_families import fault_of, shared_site

@@ -14,7 +14,7 @@ from blackstart.drills.safety import etc_pve
 from blackstart.drills.safety.guards.base import Pass, Request
 from blackstart.drills.safety.guards.etc_pve import EtcPveBackedUp
 from blackstart.errors import Refusal
-from blackstart.observe.collect.circumstances import HostCircumstances
+from blackstart.observe.collect.precondition_facts import HostCircumstances
 from tests.support.drills.guard_inputs import request_for
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites.inventories import small_site

@@ -8,7 +8,7 @@ import pytest
 from blackstart.drills.faults.service_stop import stop_service
 from blackstart.drills.safety.guards import leases
 from blackstart.drills.safety.guards.base import Request
-from blackstart.drivers.maas.answers import parse_machines
+from blackstart.drivers.maas.responses import parse_machines
 from blackstart.drivers.sections import shell_section
 from blackstart.loader.inventory import load
 from blackstart.model.network.dhcp_clients import (

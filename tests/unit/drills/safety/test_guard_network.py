@@ -12,7 +12,7 @@ import pytest
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.drills.faults.base import Fault
-from blackstart.drills.faults.own import custom_fault
+from blackstart.drills.faults.custom import custom_fault
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.guard import Request
 from blackstart.model.faults import table

@@ -16,8 +16,8 @@ from blackstart.drills.engine import Drill
 from blackstart.drills.engine.rollback import Rollback
 from blackstart.drills.invariants import mounts_answer
 from blackstart.drills.safety.halt import halt
-from blackstart.drills.safety.lease import lease_directory
 from blackstart.drills.safety.open_faults import find_open_faults
+from blackstart.drills.safety.site_lock import lease_directory
 from blackstart.errors import Refusal, Rejected, UsageError
 from blackstart.practice.simulation.world import Lies, World
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared

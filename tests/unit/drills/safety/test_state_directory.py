@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety.halt import halt, halt_reason, resume
-from blackstart.drills.safety.lease import hold_site_lock
-from blackstart.drills.safety.place import (
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import (
     DEFAULT,
     create_shared_directory,
     earlier_directories,

@@ -10,7 +10,7 @@ from blackstart.drills.engine.recover import Recovering
 from blackstart.drills.invariants import default_invariants
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.drills.safety.terms import Terms
+from blackstart.drills.safety.options import Terms
 from blackstart.drivers.power import PreferredPower
 from blackstart.model.site.inventory import Consent
 from blackstart.model.site.power_switch import PowerSwitch

@@ -12,7 +12,7 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, Unreachable
 from blackstart.model.results.reachability import State
 from blackstart.model.site.power_switch import PowerSwitch
-from blackstart.observe.doctor.rounds import check_power_switch
+from blackstart.observe.doctor.run import check_power_switch
 from tests.programs import needs
 from tests.support.servers.smart_plugs import (
     OldTasmota,

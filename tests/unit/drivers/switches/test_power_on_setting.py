@@ -15,7 +15,7 @@ from blackstart.drivers.switches.factory import create_switch
 from blackstart.model.results.reachability import State
 from blackstart.model.site.inventory import Attestation
 from blackstart.model.site.power_switch import PowerSwitch
-from blackstart.observe.doctor.rounds import check_power_switch
+from blackstart.observe.doctor.run import check_power_switch
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.checks.proxmox_cases import assert_red, assert_unproven, site
 from tests.support.servers.smart_plugs import ShellyGen1, ShellyGen2, Tasmota, declare, serving

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.switches import by_hand, program
+from blackstart.drivers.switches import manual, program
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.errors import NotOffered, Rejected, TimedOut, UsageError
 from blackstart.model.site.power_switch import PowerSwitch
@@ -143,7 +143,7 @@ def test_a_changed_command_is_another_switch():
 def test_a_person_is_asked_on_the_terminal(monkeypatch):
     screen, terminal = os.openpty()
     try:
-        monkeypatch.setattr(by_hand, "TERMINAL", os.ttyname(terminal))
+        monkeypatch.setattr(manual, "TERMINAL", os.ttyname(terminal))
         switch = switch_for({"by_hand": True})
         switch.off("pve1")
         assert b"Pull the power plug of pve1" in read_until(screen, b"out.")
@@ -162,6 +162,6 @@ def read_until(screen, end):
 
 
 def test_by_hand_needs_a_terminal(monkeypatch, tmp_path):
-    monkeypatch.setattr(by_hand, "TERMINAL", str(tmp_path / "none"))
+    monkeypatch.setattr(manual, "TERMINAL", str(tmp_path / "none"))
     with pytest.raises(Rejected, match="run this command in a terminal"):
         switch_for({"by_hand": True}).back_on_by("pve1")

@@ -12,7 +12,7 @@ from blackstart.errors import DocumentError, InventoryError, UsageError
 from blackstart.loader.ansible import read_ansible
 from blackstart.loader.document import read_yaml
 from blackstart.loader.inventory import load, parse
-from blackstart.practice.replay.bench import inventory_with_changes
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from blackstart.practice.simulation.failure_modes import load_world_file
 from blackstart.secrets import resolve
 

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.model.hosts.manual_changes import IscsiSession, ManualProcess
 from blackstart.model.hosts.podman import PodmanContainer
-from blackstart.observe.collect.host.by_hand import parse_leftover_programs
+from blackstart.observe.collect.host.manual_changes import parse_leftover_programs
 from blackstart.observe.collect.host.network import read_ssh_addresses
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.observe.collect.circumstances import HostCircumstances
 from blackstart.observe.collect.host.machine import parse_is_virtual
 from blackstart.observe.collect.host.storage import read_declared_arrays
 from blackstart.observe.collect.host.units import _restarts_indefinitely
+from blackstart.observe.collect.precondition_facts import HostCircumstances
 
 
 def test_a_machine_without_a_hypervisor_is_not_virtual() -> None:

@@ -46,7 +46,7 @@ FROM_PROGRAMS = {
         "INFO": "lag loading loading_loaded_perc master_host master_link_status master_port "
         "master_sync_in_progress master_sync_read_bytes min_slaves_good_slaves role state"
     },
-    "observe/collect/host/by_hand.py": {"ss -p": "ssh sshd sshd-session"},
+    "observe/collect/host/manual_changes.py": {"ss -p": "ssh sshd sshd-session"},
     "observe/collect/host/firewall.py": {"ss": "tcp"},
     "model/firewall/nft.py": {"nft -j": "chain map rule"},
     "model/firewall/rules.py": {"nft -j": "inet"},
@@ -55,14 +55,14 @@ FROM_PROGRAMS = {
     },
     "observe/collect/host/state.py": {"ip address": "lo"},
     "observe/collect/host/storage.py": {"zfs get canmount": "noauto"},
-    "observe/collect/host/unwritten.py": {
+    "observe/collect/host/runtime_settings.py": {
         "firewall-cmd": "forward-ports ports services source-ports",
         "recordings of earlier versions": "nat",
     },
     "observe/collect/host/ups_scripts.py": {
         "the owner's scripts": "halt init poweroff shutdown systemctl"
     },
-    "observe/collect/upkeep.py": {"zpool status": "errors state"},
+    "observe/collect/maintenance.py": {"zpool status": "errors state"},
     "observe/collect/writes/client.py": {
         "mount options in /proc/PID/mountinfo": "addr soft softerr"
     },

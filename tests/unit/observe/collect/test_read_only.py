@@ -34,9 +34,9 @@ from blackstart.observe.collect import (
     dhcp_servers,
     jump_hosts,
 )
-from blackstart.observe.collect.circumstances import HostCircumstances
 from blackstart.observe.collect.host import automounts, boot, files, paths
 from blackstart.observe.collect.host.subject import Subject
+from blackstart.observe.collect.precondition_facts import HostCircumstances
 from blackstart.observe.collect.writes import client, server
 from blackstart.observe.services import collect as services
 from tests.support.drills.fault_families import shared_site

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.observe.collect.host import checkers, unit_settings
-from blackstart.observe.collect.host.checkers import parse_rejected_configs
+from blackstart.observe.collect.host import config_tests, unit_settings
+from blackstart.observe.collect.host.config_tests import parse_rejected_configs
 from tests.support.hosts.local_runner import LocalRunner
 
 UNIT = "maas-regiond.service"
@@ -38,7 +38,7 @@ def rejection(top: Path, conf: str, *, edited: bool = True) -> str | None:
     started = top / f"invocation:{UNIT}"
     started.touch()
     os.utime(started, (time.time() + (-60 if edited else 60),) * 2)
-    shell = Path(checkers.__file__).with_suffix(".sh").read_text()
+    shell = Path(config_tests.__file__).with_suffix(".sh").read_text()
     settings = Path(unit_settings.__file__).with_suffix(".sh").read_text()
     helpers = settings[settings.index("has() {") : settings.index("each_service() {")]
     script = f"""{helpers}{shell}

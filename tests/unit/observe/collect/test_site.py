@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.absent import NoClusterView, NoGuestControl
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.null_drivers import NoClusterView, NoGuestControl
 from blackstart.errors import Unreachable
 from blackstart.model.network.maas_facts import MaasFacts
 from blackstart.model.site.inventory import DhcpServer, Maas, NfsMount

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.model.hosts.boot import Condition, PasswordPrompt, UserUnit
 from blackstart.model.hosts.manual_changes import SETTINGS, UnsavedSetting
-from blackstart.observe.collect.host.unwritten import parse_runtime_only_settings
+from blackstart.observe.collect.host.runtime_settings import parse_runtime_only_settings
 from tests.support.checks.host_boots import ask, saying
 from tests.support.common.files import write
 from tests.support.hosts.boot_script import asked

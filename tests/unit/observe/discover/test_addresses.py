@@ -7,7 +7,7 @@ import pytest
 from blackstart.errors import UsageError
 from blackstart.model.hypervisors.guest_address import Known, Unknown, address_of, reserved_by_mac
 from blackstart.model.network.maas_facts import Reservation, ReservationKind
-from blackstart.observe.discover.entrance import Entrance, maas_url, parse_proxmox_url
+from blackstart.observe.discover.endpoints import Entrance, maas_url, parse_proxmox_url
 from tests.support.sites.discovered_guests import CARD, LOST, MAC, SECOND, guest
 
 BOTH = {**CARD, "net1": f"virtio={SECOND.upper()},bridge=vmbr1"}

@@ -26,7 +26,7 @@ from blackstart.observe.discover.document import (
     render_hosts_inventory,
     render_maas_inventory,
 )
-from blackstart.observe.discover.entrance import parse_libvirt_url, parse_ssh_destination
+from blackstart.observe.discover.endpoints import parse_libvirt_url, parse_ssh_destination
 from blackstart.observe.discover.hosts import HostFound, Hosts
 from tests.support.servers.tls_server import Authority, serving
 from tests.support.sites.discovered_hosts import (

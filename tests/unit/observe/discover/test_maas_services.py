@@ -9,7 +9,7 @@ from unittest.mock import Mock
 from blackstart.drivers.libvirt.domains import survey_domains
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import Daemons
-from blackstart.observe.collect.here import local_interface_to
+from blackstart.observe.collect.local_machine import local_interface_to
 from blackstart.observe.discover.document import MaasFound, render_maas_inventory
 from blackstart.observe.discover.hosts import Hosts
 from blackstart.observe.discover.maas_services import NO_SERVICES, find_maas_services

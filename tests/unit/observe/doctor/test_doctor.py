@@ -20,7 +20,7 @@ from blackstart.model.results.reachability import Reach, State, verdict_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import K3sNode
 from blackstart.model.values.observed import Observed
-from blackstart.observe.doctor import rounds
+from blackstart.observe.doctor import run
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority, Reply, Server, fingerprint, serving
 from tests.support.sites.doctor_site import MAC, Names, NoPower, contacts, declared, only
@@ -178,7 +178,7 @@ def test_maas(reply: Reply, state: State, said: str, tmp_path: Path) -> None:
         made.answers["GET /MAAS/api/2.0/users/"] = reply
         url = f"https://127.0.0.1:{made.port}/MAAS"
         api = MaasApi(url, key=Key("c", "t0k3n", "s3cr3t"), ca=authority.ca)
-        found = only(rounds.check_maas(declared(maas={"url": url, "key": "env:K"}), api))
+        found = only(run.check_maas(declared(maas={"url": url, "key": "env:K"}), api))
         api.close()
     assert (found.state, said in found.said) == (state, True)
     assert ("maas apikey" in found.fix) is (reply.status == 200 and state is State.WRONG)
@@ -220,11 +220,11 @@ class K3s:
 )
 def test_k3s(told: Any, state: State, granted: bool) -> None:
     api: Any = K3s(told)
-    for found in (only(rounds.check_k3s_server(api, "k1")), only(rounds.check_k3s_nodes(api))):
+    for found in (only(run.check_k3s_server(api, "k1")), only(run.check_k3s_nodes(api))):
         assert found.state is state
         assert ("--verb=list --resource=nodes" in found.fix) is granted
     if told == ("etcd failed",):
-        assert "not ready: etcd failed" in only(rounds.check_k3s_server(api, "k1")).said
+        assert "not ready: etcd failed" in only(run.check_k3s_server(api, "k1")).said
 
 
 @pytest.mark.parametrize(
@@ -236,7 +236,7 @@ def test_k3s(told: Any, state: State, granted: bool) -> None:
     ],
 )
 def test_a_management_controller(told: Any, state: State, mended: bool) -> None:
-    found = only(rounds.check_bmc(contacts(declared(), power=NoPower(told)), "pve1", "redfish"))
+    found = only(run.check_bmc(contacts(declared(), power=NoPower(told)), "pve1", "redfish"))
     assert (found.state, "out_of_band" in found.fix) == (state, mended)
 
 
@@ -257,7 +257,7 @@ DNS = {
 )
 def test_a_name_server(answer: Observed[tuple[str, ...]], state: State) -> None:
     names = Names(answer)
-    found = only(rounds.check_name_server(contacts(declared(dns=DNS), names=names), "ns"))
+    found = only(run.check_name_server(contacts(declared(dns=DNS), names=names), "ns"))
     assert (found.state, names.asked) == (state, [("192.0.2.53", "web.lab.test")])
 
 
@@ -269,17 +269,17 @@ class TestDhcp:
         return {"lo": True, "eno1": False}
 
     def test_the_interfaces_are_those_of_our_own_network(self) -> None:
-        seen = rounds.list_interfaces()
+        seen = run.list_interfaces()
         assert seen["lo"] is True
         assert set(seen) == {name for _, name in socket.if_nameindex()}
 
     def test_an_interface_that_is_not_there(self, networks: dict[str, bool]) -> None:
-        found = only(rounds.check_dhcp_interface("eno2", networks))
+        found = only(run.check_dhcp_interface("eno2", networks))
         said = "this machine has no interface eno2 (it has eno1, lo)"
         assert (found.state, found.said) == (State.WRONG, said)
 
     def test_one_that_is_down(self, networks: dict[str, bool]) -> None:
-        found = only(rounds.check_dhcp_interface("eno1", networks))
+        found = only(run.check_dhcp_interface("eno1", networks))
         assert (found.state, found.fix) == (State.WRONG, "ip link set eno1 up")
 
     @pytest.mark.parametrize(
@@ -296,8 +296,8 @@ class TestDhcp:
         def refuse(_: object) -> None:
             raise OSError(code, os.strerror(code))
 
-        monkeypatch.setattr(rounds.Wire, "open", refuse)
-        found = only(rounds.check_dhcp_interface("lo", networks))
+        monkeypatch.setattr(run.Wire, "open", refuse)
+        found = only(run.check_dhcp_interface("lo", networks))
         assert (found.state, found.fix.startswith(fix)) == (State.WRONG, True)
 
     def test_one_that_can_be_used(
@@ -309,8 +309,8 @@ class TestDhcp:
             def close(self) -> None:
                 closed.append(True)
 
-        monkeypatch.setattr(rounds.Wire, "open", lambda _: Open())
-        assert only(rounds.check_dhcp_interface("lo", networks)).state is State.REACHED
+        monkeypatch.setattr(run.Wire, "open", lambda _: Open())
+        assert only(run.check_dhcp_interface("lo", networks)).state is State.REACHED
         assert closed == [True]
 
 
@@ -324,7 +324,7 @@ def test_everything_that_is_declared_is_asked() -> None:
         names=Names(Observed(source="dns", value=())),
         k3s=K3s(()),
     )
-    found = rounds.check_all_endpoints(known)
+    found = run.check_all_endpoints(known)
     assert [item.thing for item in found] == [
         *("ssh pve1", "ssh web", "k3s k1", "k3s nodes"),
         *("redfish pve1", "dns ns", "dhcp no-such-card"),
@@ -339,7 +339,7 @@ def test_who_hangs_is_away_and_keeps_nobody_waiting() -> None:
     guests = {"web": {**MAC, "address": "127.0.0.2"}}
     known = contacts(declared(ssh="none", guests=guests), power=Hanging("on"))
     began = time.monotonic()
-    found = rounds.check_all_endpoints(known, deadline_s=1.0)
+    found = run.check_all_endpoints(known, deadline_s=1.0)
     assert time.monotonic() - began < 25  # it hangs for 30 s
     states = {item.thing: item.state for item in found}
     assert states == {"ssh pve1": State.CLOSED, "redfish pve1": State.AWAY}

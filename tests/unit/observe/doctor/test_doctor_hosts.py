@@ -16,7 +16,7 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Privilege
 from blackstart.model.hypervisors.libvirt_guests import QEMU
 from blackstart.model.results.reachability import Reach, State
-from blackstart.observe.doctor import rounds
+from blackstart.observe.doctor import run
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers import sshd as server
 from tests.support.servers.sshd import free_port
@@ -33,7 +33,7 @@ class TestHosts:
         target = sshd.target(**changes)
         access = {"user": target.user, "port": target.port, "key": f"file:{target.key}"}
         runner = SshRunner({"pve1": target})
-        found = only(rounds.check_host(contacts(declared(ssh=access), runner), "pve1"))
+        found = only(run.check_host(contacts(declared(ssh=access), runner), "pve1"))
         runner.close()
         return found
 
@@ -89,7 +89,7 @@ def test_as_whom_a_host_lets_us_in(
     tool(tmp_path, "id", f"echo {uid}")
     tool(tmp_path, "journalctl", f"echo '{journal}' | grep . || true")
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
-    found = only(rounds.check_host(known, "pve1"))
+    found = only(run.check_host(known, "pve1"))
     assert (found.state, found.said.startswith(said)) == (state, True)
     fix = "usermod -aG systemd-journal drill  # on pve1" if state is State.WRONG else ""
     assert found.fix == fix
@@ -100,7 +100,7 @@ def test_missing_sudo_password_is_named_instead_of_the_unreadable_journal(tmp_pa
     tool(tmp_path, "journalctl", "exit 1")
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
     known = replace(known, privilege=lambda _: Privilege.NEEDS_PASSWORD)
-    result = only(rounds.check_host(known, "pve1"))
+    result = only(run.check_host(known, "pve1"))
     assert (result.state, result.said) == (State.WRONG, "sudo needs a password for drill")
     assert "set `sudo_password:`" in result.fix
 
@@ -110,22 +110,20 @@ def test_a_guest_in_a_container_has_no_kernels_journal(tmp_path: Path) -> None:
     tool(tmp_path, "journalctl", "exit 1")
     guest = {**MAC, "address": "127.0.0.2", "ssh": True}
     known = contacts(declared(guests={"web": guest}), LocalRunner(tmp_path))
-    assert only(rounds.check_host(known, "web")).state is State.REACHED
+    assert only(run.check_host(known, "web")).state is State.REACHED
 
 
 def test_a_closed_host_is_no_fault_and_says_what_would_open_it() -> None:
-    found = only(rounds.check_host(contacts(declared(ssh="none")), "pve1"))
+    found = only(run.check_host(contacts(declared(ssh="none")), "pve1"))
     assert (found.state, found.fix) == (State.CLOSED, "")
     assert "give `ssh:` a user and key" in found.said
 
 
 def test_a_nas_without_a_login_is_told_what_to_declare() -> None:
     nas = {"address": "127.0.0.1", "role": "nas"}
-    refused = only(rounds.check_host(contacts(declared(nodes={"nas": nas})), "nas"))
+    refused = only(run.check_host(contacts(declared(nodes={"nas": nas})), "nas"))
     assert refused.fix.startswith("if nas has no ssh login, write `ssh: none` below nodes.nas")
-    closed = only(
-        rounds.check_host(contacts(declared(nodes={"nas": {**nas, "ssh": "none"}})), "nas")
-    )
+    closed = only(run.check_host(contacts(declared(nodes={"nas": {**nas, "ssh": "none"}})), "nas"))
     assert (closed.state, "judges this NAS by" in closed.said) == (State.CLOSED, True)
 
 
@@ -138,7 +136,7 @@ class TestLibvirt:
 
     def look(self, host: Host) -> Reach:
         host.program("id", "echo 0")
-        login, api = rounds.check_host(contacts(self.SITE, host), "kvm1")
+        login, api = run.check_host(contacts(self.SITE, host), "kvm1")
         assert (login.thing, login.state, api.thing) == ("ssh kvm1", State.REACHED, "api kvm1")
         return api
 

@@ -6,11 +6,11 @@ from contextlib import closing
 
 from rich.console import Console
 
-from blackstart.drivers.reach import misconfigured_result
+from blackstart.drivers.endpoint_results import misconfigured_result
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.observe.doctor.report import print_results
-from blackstart.observe.doctor.rounds import check_all_endpoints
+from blackstart.observe.doctor.run import check_all_endpoints
 from tests.support.sites.doctor_site import contacts, declared
 
 ADDRESSES = {"pve1": "127.0.0.1", "pve2": "127.0.0.2", "pve12": "127.0.0.12"}

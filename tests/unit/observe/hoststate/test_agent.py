@@ -12,13 +12,13 @@ import pytest
 
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate import agent, remote
-from blackstart.observe.hoststate.agent.asking import send_in_turn
 from blackstart.observe.hoststate.agent.databases import _read_mysql_files
 from blackstart.observe.hoststate.agent.disks import Disks
 from blackstart.observe.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
 from blackstart.observe.hoststate.agent.listeners import _zone_records
 from blackstart.observe.hoststate.agent.mounts import resolve
 from blackstart.observe.hoststate.agent.protocols import Direct, ask
+from blackstart.observe.hoststate.agent.request_plan import send_in_turn
 from blackstart.observe.hoststate.agent.walk import MOST_ENTRIES, count_files
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import Exchange, Question, ServiceReply

@@ -5,14 +5,14 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent.actions import ACTION
-from blackstart.observe.hoststate.agent.asking import (
+from blackstart.observe.hoststate.agent.processes import Process
+from blackstart.observe.hoststate.agent.protocols import Direct, ask
+from blackstart.observe.hoststate.agent.request_plan import (
     AT_LAN_ADDRESS,
     _questions,
     _skip_proxies,
     send_in_turn,
 )
-from blackstart.observe.hoststate.agent.processes import Process
-from blackstart.observe.hoststate.agent.protocols import Direct, ask
 from blackstart.observe.hoststate.agent.services import Endpoint
 from blackstart.observe.hoststate.causes import group_by_cause
 from blackstart.observe.hoststate.compare import compare

@@ -12,9 +12,9 @@ from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import Interface
 from blackstart.reports.questions import Measurements
 from blackstart.verify.verification.losses import loss_findings
-from blackstart.verify.verification.memory import GoodState, Snapshot
 from blackstart.verify.verification.neighbours import without_repeated_losses
 from blackstart.verify.verification.observation import HostObservation
+from blackstart.verify.verification.stored_states import GoodState, Snapshot
 from tests.support.sites.appliance import ADDRESS, two_nodes
 from tests.support.states.hypervisor_states import BOOTED, node, rebooted, vm
 

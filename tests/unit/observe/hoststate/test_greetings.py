@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from blackstart.observe.hoststate.agent import unasked
+from blackstart.observe.hoststate.agent import skipped_listeners
 from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import Process
 from blackstart.observe.hoststate.agent.protocols import Direct
@@ -150,7 +150,7 @@ def test_greeting_is_not_repeated_from_another_address(network):
     ],
 )
 def test_fail2ban_limits_mail_greetings_to_the_loopback(monkeypatch, program, is_safe):
-    monkeypatch.setattr(unasked, "read_configuration", lambda *_: "")
+    monkeypatch.setattr(skipped_listeners, "read_configuration", lambda *_: "")
     assert len(read_host(program)[1]) == 1
     host, sent = read_host(program, FAIL2BAN)
     assert bool(sent) == is_safe
@@ -162,7 +162,7 @@ def test_fail2ban_without_ignoreself_can_ban_the_loopback(tmp_path, value, is_ba
     (tmp_path / "jail.local").write_text(f"[DEFAULT]\n#ignoreself = no\nignoreself = {value}\n")
     process = Process(os.getpid(), 0, "fail2ban-server", "", "")
     vars(process).update(arguments=["fail2ban-server", "-c", str(tmp_path)])
-    assert unasked._bans_own_host(process) == is_banned
+    assert skipped_listeners._bans_own_host(process) == is_banned
 
 
 def test_state_without_greetings_causes_no_request_and_no_loss():

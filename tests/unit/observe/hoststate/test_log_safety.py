@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from blackstart.drivers import sections
-from blackstart.observe.collect.host.checkers import parse_rejected_configs
+from blackstart.observe.collect.host.config_tests import parse_rejected_configs
 from blackstart.observe.collect.host.docker import parse_daemon_config_error
 from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.assessment import assess

@@ -22,8 +22,8 @@ from blackstart.observe.hoststate.waiting import LoginLost
 from blackstart.predict.upgrades.collect_states import _read_after_upgrade
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.verify.verification import reboots
-from blackstart.verify.verification.memory import HostMemory, Snapshot
 from blackstart.verify.verification.previous_boot import Boot, PreviousBoot
+from blackstart.verify.verification.stored_states import HostMemory, Snapshot
 from tests.support.copies.scripted_twin import (
     ScriptedTwin,
     run,  # noqa: F401

@@ -21,7 +21,7 @@ from blackstart.observe.hoststate.subject import Category
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades import comparison as upgrade_comparison
 from blackstart.verify.verification.losses import loss_findings
-from blackstart.verify.verification.memory import GoodState, Snapshot
+from blackstart.verify.verification.stored_states import GoodState, Snapshot
 from tests.support.copies import backup_cases as backups
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import results, trial

@@ -6,7 +6,7 @@ from pathlib import Path
 from blackstart.drivers.time import SystemClock
 from blackstart.model.results.reachability import State
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.doctor.rounds import report_missing_icmp
+from blackstart.observe.doctor.run import report_missing_icmp
 from blackstart.observe.probes.base import ProbeResult, failure_from_error
 from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.runner import ProbeRunner

@@ -21,8 +21,8 @@ from blackstart.observe.suites.model import Suite
 from blackstart.observe.suites.run import run_suite
 from blackstart.practice.simulation.world import World
 from blackstart.reports.drill.allure_live import AllureObserver
-from blackstart.reports.findings.book import load_current_findings
-from blackstart.verify.verification import recall
+from blackstart.reports.findings.store import load_current_findings
+from blackstart.verify.verification import open_failures
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
@@ -117,7 +117,7 @@ def test_drill_fails_at_the_end_of_the_budget_and_only_the_suite_closes_its_find
         return load_current_findings(harness.drills, harness.site.inventory.site).open_findings
 
     (finding,) = open_findings()
-    again = recall.next_steps(finding, harness.site.inventory, datetime.now(UTC), "")[0]
+    again = open_failures.next_steps(finding, harness.site.inventory, datetime.now(UTC), "")[0]
     assert again.endswith(f"-k test_reboot --testinfra={tmp_path}/test_app.py")
     run_drill(name="two", suites=())
     assert [it.target for it in open_findings()] == [TEST]
@@ -141,7 +141,7 @@ def test_allure_has_a_step_with_the_status_of_each_test(pytester, tmp_path):
     pytester.makepyfile(
         f"""
         from {AllureObserver.__module__} import AllureObserver
-        from blackstart.drills.safety.terms import Note
+        from blackstart.drills.safety.options import Note
         from blackstart.observe.suites.model import Outcome
 
         def test_it():

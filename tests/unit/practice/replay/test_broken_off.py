@@ -21,8 +21,8 @@ import pytest
 from blackstart.cli import incidents as cli_incidents
 from blackstart.errors import Refusal, Unproven
 from blackstart.practice.rack import host, record
-from blackstart.practice.replay import bench
-from blackstart.practice.replay.bench import RackBench
+from blackstart.practice.replay import rack_control
+from blackstart.practice.replay.rack_control import RackBench
 from tests.support.paths import ROOT
 
 RACK_COMMAND = """
@@ -64,7 +64,7 @@ REPLAY = """
 import os, pathlib, sys
 from blackstart.cli import main as cli
 from blackstart.cli import incidents as cli_incidents
-from blackstart.practice.replay.bench import RackBench
+from blackstart.practice.replay.rack_control import RackBench
 from blackstart.practice.rack import record
 record.read = lambda: None  # whatever runs on this computer
 cli_incidents.RackBench = lambda file, inventory, checkout, log: RackBench(
@@ -196,13 +196,13 @@ def test_ctrl_c_before_anything_has_begun_is_told(
 
 def call(home: Path) -> None:
     log = home / "log.txt"
-    bench.run("pytest", ("scenario",), directory=home, log=log, timeout_s=1.0)
+    rack_control.run("pytest", ("scenario",), directory=home, log=log, timeout_s=1.0)
 
 
 @pytest.fixture
 def begun(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The time of a call begins once all of its processes run, on a busy machine as well."""
-    start = bench._spawn
+    start = rack_control._spawn
 
     def started(
         command: Sequence[str], directory: Path, out: IO[bytes], err: IO[bytes]
@@ -215,7 +215,7 @@ def begun(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             time.sleep(0.05)
         return child
 
-    monkeypatch.setattr(bench, "_spawn", started)
+    monkeypatch.setattr(rack_control, "_spawn", started)
 
 
 def below(home: Path) -> str:
@@ -252,7 +252,7 @@ def test_one_that_is_stopped_goes_on_to_hear_it(
     home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As sudo is, which asks for a password from the background."""
-    monkeypatch.setattr(bench, "ENDS", ((signal.SIGINT, 30.0), (signal.SIGKILL, 5.0)))
+    monkeypatch.setattr(rack_control, "ENDS", ((signal.SIGINT, 30.0), (signal.SIGKILL, 5.0)))
     stops = "os.kill(os.getpid(), signal.SIGSTOP)"
     drill = DRILL.replace("    time.sleep(60)", f"    {stops}\n    time.sleep(60)")
     home.joinpath("pytest.py").write_text(f"import os, signal\n{drill % 0}")
@@ -266,9 +266,9 @@ def test_one_that_does_not_end_is_made_to_and_so_are_its_children(
     home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        bench, "ENDS", ((signal.SIGINT, 0.5), (signal.SIGTERM, 0.5), (signal.SIGKILL, 5.0))
+        rack_control, "ENDS", ((signal.SIGINT, 0.5), (signal.SIGTERM, 0.5), (signal.SIGKILL, 5.0))
     )
-    monkeypatch.setattr(bench, "LEFT_S", 0.2)
+    monkeypatch.setattr(rack_control, "LEFT_S", 0.2)
     deaf = "import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n"
     home.joinpath("pytest.py").write_text(deaf + DRILL % 60)
     home.joinpath("below.py").write_text(deaf + BELOW % "time.sleep(60)")

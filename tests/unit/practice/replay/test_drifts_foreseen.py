@@ -18,8 +18,8 @@ from blackstart.errors import Found, Unproven
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import declared_guest_clusters
-from blackstart.practice.replay.bench import inventory_with_changes
 from blackstart.practice.replay.loading import Case
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import RACK

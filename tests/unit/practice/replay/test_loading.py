@@ -12,8 +12,8 @@ import pytest
 from blackstart.errors import IncidentError, UsageError
 from blackstart.loader.inventory import load as load_inventory
 from blackstart.model.outages.operation import parse_act
-from blackstart.practice.replay.bench import inventory_with_changes
 from blackstart.practice.replay.loading import Case, load, load_all, select_cases
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.checks.check_runner import CHECKS, checks_in
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import EFI, KNOWN, claim, document, promise

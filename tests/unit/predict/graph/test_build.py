@@ -13,7 +13,7 @@ from blackstart.model.outages.boot_graph import BootGraph, Link, LinkKind
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
 from blackstart.predict.graph.builder import HostNames, boot_inputs
-from blackstart.reports.boot_graph.words import title
+from blackstart.reports.boot_graph.labels import title
 from tests.support.sites import graph_sites
 from tests.support.sites.graph_sites import (
     by_name,

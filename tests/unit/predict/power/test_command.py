@@ -27,7 +27,7 @@ from blackstart.model.results.finding import FINDINGS, Finding, decide
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import Observed
-from blackstart.predict.power.picture import Axis, render_svg_file
+from blackstart.predict.power.timeline import Axis, render_svg_file
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.verify.automation import publish as monitoring
@@ -256,7 +256,7 @@ def test_power_forecast_uses_shutdown_times_measured_in_drills(
         return {"pve2": Observed(source="drill 7", value=400.0)}
 
     monkeypatch.setattr("blackstart.cli.power.measured_stops", measured)
-    monkeypatch.setattr("blackstart.reports.drill.earlier.measured_stops", measured)
+    monkeypatch.setattr("blackstart.reports.drill.previous_times.measured_stops", measured)
     _, output = site.of(HEALTHY).power("--drills", "old/drills")
     assert lines(output, "too short")[0].startswith("pve2 needs 6m57s")
     found = {it.check: it for it in site.findings("--drills=old/drills")}

@@ -16,8 +16,8 @@ from blackstart.model.outages.power_history import (
     mains_failure_event,
     mains_return_event,
 )
-from blackstart.predict.power.play import play
-from blackstart.predict.power.remedies import CAUSES, apply_edits
+from blackstart.predict.power.fixes import CAUSES, apply_edits
+from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import PowerSetup
 from tests.support.sites.power_setups import UNSEEN, machine, site, timer, ups
 from tests.support.vendors.nut_histories import RECORDED, SLACK_S, differences, histories

@@ -14,10 +14,10 @@ from blackstart.model.outages.power_history import (
     mains_failure_event,
     mains_return_event,
 )
+from blackstart.predict.power.fixes import apply_edits
 from blackstart.predict.power.model import Edge, PowerOutlook
 from blackstart.predict.power.outlook import calculate_outlook
-from blackstart.predict.power.play import play
-from blackstart.predict.power.remedies import apply_edits
+from blackstart.predict.power.simulate import play
 from blackstart.predict.power.topology import PowerSetup
 from tests.support.sites.power_setups import UNSEEN, random_history, random_site, site, timer
 

@@ -14,7 +14,7 @@ from blackstart.model.results.cause import Cause, needs_root_cause
 from blackstart.model.values.observed import Observed
 from blackstart.predict.power import page, report
 from blackstart.predict.power.forecast import PowerForecast
-from blackstart.predict.power.picture import render_svg_file
+from blackstart.predict.power.timeline import render_svg_file
 from tests.support.paths import ROOT
 from tests.support.sites.power_forecast import calculate, unreachable
 from tests.support.sites.power_sites import HEALTHY, VALUES

@@ -19,7 +19,7 @@ from blackstart.model.faults.strength import Strength
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import Book, load_current_findings
+from blackstart.reports.findings.store import Book, load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring

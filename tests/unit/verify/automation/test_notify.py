@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 
 from blackstart.cli.drill import print_overdue_findings
-from blackstart.drills.safety.afterwards import TOLD
+from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drivers import notify
 from blackstart.loader.inventory import load
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.findings.book import Book, findings_file, update_under_lock, with_new_runs
+from blackstart.reports.findings.store import Book, findings_file, update_under_lock, with_new_runs
 from blackstart.runtime.redaction import register_secret
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import notify as telling

@@ -10,12 +10,12 @@ import pytest
 
 from blackstart.drills.faults.base import PLAN, FaultPlan, Reversibility
 from blackstart.drills.safety.journal import Journal
-from blackstart.drills.safety.lease import hold_site_lock, lease_directory
 from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.model.faults.strength import KEY, STEP
-from blackstart.plugin.terms import is_ci_job
+from blackstart.plugin.drill_options import is_ci_job
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import Pause, Schedule

@@ -16,7 +16,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.watch import watch
-from blackstart.drills.safety.place import machine_directory
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers import mqtt, notify
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
@@ -25,8 +25,8 @@ from blackstart.model.results.finding import Breaks, Finding, Severity, decide
 from blackstart.model.results.schedule_outlook import Obstacle, Outlook
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
-from blackstart.reports.findings.book import findings_file, update_under_lock, with_new_runs
-from blackstart.reports.findings.deficiency import UNDECLARED, run_of_verify
+from blackstart.reports.findings.store import findings_file, update_under_lock, with_new_runs
+from blackstart.reports.findings.tracked_finding import UNDECLARED, run_of_verify
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.notify import DRILLS
 from blackstart.verify.automation.schedule import Schedule, format_service

@@ -31,7 +31,7 @@ from blackstart.plugin import known_state
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.overview import headlines
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.book import load_current_findings
+from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish

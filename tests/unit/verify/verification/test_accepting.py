@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.checking.accepting import (
+from blackstart.checking.accepted_failures import (
     deferring_accepted,
     omit_accepted_unless_all,
     raise_unless_accepted,

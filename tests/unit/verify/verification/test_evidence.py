@@ -6,7 +6,7 @@ from blackstart.model.hosts.races import ConfirmedRace, Race, RaceTest, Survived
 from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Severity
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import Container, Mount
-from blackstart.reports.findings.deficiency import NEWLY_HIDDEN
+from blackstart.reports.findings.tracked_finding import NEWLY_HIDDEN
 from blackstart.verify.verification.evidence import MAX_BOOTS, running_items
 from blackstart.verify.verification.races import race_findings
 from tests.support.common.matchers import Ending

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.verify.verification.losses import without_repairs
-from blackstart.verify.verification.memory import GoodState, Snapshot
+from blackstart.verify.verification.stored_states import GoodState, Snapshot
 from tests.support.states.host_states import rules, state
 from tests.support.verify.scripted_host import ENABLED, NGINX
 

@@ -8,9 +8,9 @@ import pytest
 from blackstart.errors import UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import stored_summary
-from blackstart.reports.findings.book import findings_file
-from blackstart.reports.findings.deficiency import id_of
 from blackstart.reports.findings.drill_runs import finding_ids
+from blackstart.reports.findings.store import findings_file
+from blackstart.reports.findings.tracked_finding import id_of
 from blackstart.runtime.directories import DRILLS
 from tests.support.verify.scripted_host import NGINX, PHOTOS, UNITS
 from tests.unit.verify.verification.scheduled_host import LINKS, Calendar, drilled_home

@@ -8,7 +8,10 @@ import pytest
 
 from blackstart.observe.hoststate.model import HostState, Unit
 from blackstart.verify.verification.losses import local_time
-from blackstart.verify.verification.memory import (
+from blackstart.verify.verification.neighbours import Neighbourhood
+from blackstart.verify.verification.observation import HostObservation, ObservationRequest
+from blackstart.verify.verification.previous_boot import PreviousBoot
+from blackstart.verify.verification.stored_states import (
     PLAN_LASTS,
     GoodState,
     HostMemory,
@@ -16,9 +19,6 @@ from blackstart.verify.verification.memory import (
     PlannedReboot,
     Snapshot,
 )
-from blackstart.verify.verification.neighbours import Neighbourhood
-from blackstart.verify.verification.observation import HostObservation, ObservationRequest
-from blackstart.verify.verification.previous_boot import PreviousBoot
 from tests.support.common.matchers import Ending
 from tests.support.verify.scripted_host import PHOTOS
 from tests.support.verify.stored_findings import boot, day

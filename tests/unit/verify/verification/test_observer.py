@@ -6,9 +6,9 @@ import pytest
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, Container, HostState, Ports
-from blackstart.verify.verification.memory import GoodState, NeighbourReboot
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.reboots import UNREAD_FOR, boot_budget_s
+from blackstart.verify.verification.stored_states import GoodState, NeighbourReboot
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.host_states import state

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.drills.preconditions.problem import Effect, Problem
-from blackstart.reports.findings.book import findings_file, read
+from blackstart.reports.findings.store import findings_file, read
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.verification import run as running
 from blackstart.verify.verification.preconditions import NOT_EVALUATED, WORK

@@ -14,7 +14,7 @@ from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.predict.graph.observed import ObservedServices
-from blackstart.reports.findings.book import findings_file, read
+from blackstart.reports.findings.store import findings_file, read
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation.watch.state import TwinResult
 from blackstart.verify.automation.watch.twins import hosts_due_for_twin

@@ -18,11 +18,11 @@ from blackstart.verify.automation.watch.reboots import (
     RebootDetector,
 )
 from blackstart.verify.verification import maintenance
-from blackstart.verify.verification.memory import HostMemory
 from blackstart.verify.verification.previous_boot import (
     Boot,
     PreviousBoot,
 )
+from blackstart.verify.verification.stored_states import HostMemory
 from tests.support.verify.rebooting_host import NOW, snapshot
 from tests.support.verify.scripted_host import NGINX, PHOTOS, VirtualTime
 

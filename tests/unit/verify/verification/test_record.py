@@ -14,12 +14,12 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.checking import expect
-from blackstart.checking.accepting import deferring_accepted, omit_accepted_unless_all
+from blackstart.checking.accepted_failures import deferring_accepted, omit_accepted_unless_all
 from blackstart.errors import Found, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.results.finding import SERVICE_ANSWERS
 from blackstart.model.results.verdict import Verdict
-from blackstart.reports.findings.deficiency import id_of
+from blackstart.reports.findings.tracked_finding import id_of
 from blackstart.reports.verify import acceptance_entries
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation.watch.state import read_state

@@ -11,9 +11,9 @@ from blackstart.observe.hoststate.guests.model import Guest, Hypervisor
 from blackstart.observe.hoststate.model import Container, System
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.summary import stored_summary
-from blackstart.reports.findings.book import load_current_findings
-from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.findings.drill_runs import finding_ids
+from blackstart.reports.findings.store import load_current_findings
+from blackstart.reports.findings.tracked_finding import Deficiency
 from blackstart.verify.verification.rereading import judge_item
 from tests.support.reports.stored_site import TEXT, StoredSite, failing
 from tests.support.states.host_states import state

@@ -13,15 +13,15 @@ from blackstart.model.results.finding import CAME_BACK, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import NotApplicable
 from blackstart.predict.upgrades.report import GUEST_RUNS
-from blackstart.reports.findings.book import findings_file, read
+from blackstart.reports.findings.store import findings_file, read
 from blackstart.reports.verify import explain_finding, lines
 from blackstart.verify.verification import run as running
 from blackstart.verify.verification.blockers import drill_blockers
 from blackstart.verify.verification.checks import AFTER, BEFORE, CHECKS, Target
-from blackstart.verify.verification.memory import memory_file, read_memory
 from blackstart.verify.verification.request import Twins, VerifyRequest
 from blackstart.verify.verification.run import run_verify, save_result
 from blackstart.verify.verification.status import read_site_status, result_file
+from blackstart.verify.verification.stored_states import memory_file, read_memory
 from tests.support.common.matchers import Ending
 from tests.support.states.startup_states import client
 from tests.support.verify.scripted_host import SITE, finding

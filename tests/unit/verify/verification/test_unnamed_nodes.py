@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.without_ssh import ssh_none_cause
-from blackstart.verify.verification.named import Named
+from blackstart.verify.verification.named_hosts import Named
 from blackstart.verify.verification.observation import came_back_finding
 from tests.support.sites.appliance import two_nodes
 

@@ -13,8 +13,8 @@ from blackstart.copies.twin.frozen import holding, planning
 from blackstart.drills.engine.recover import Recovering
 from blackstart.drills.safety.deadman import DeadMen
 from blackstart.drills.safety.halt import halt
-from blackstart.drills.safety.lease import hold_site_lock
 from blackstart.drills.safety.open_faults import open_faults
+from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Refusal, Unproven, Unreachable

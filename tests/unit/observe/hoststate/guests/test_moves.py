@@ -20,9 +20,9 @@ from blackstart.observe.hoststate.guests.reader import HypervisorReader
 from blackstart.observe.hoststate.guests.scope import GuestScope
 from blackstart.observe.hoststate.read import StateReader
 from blackstart.verify.verification.losses import loss_findings
-from blackstart.verify.verification.memory import GoodState, HostMemory, Snapshot
 from blackstart.verify.verification.moved_guests import with_departed_guests, with_former_guests
 from blackstart.verify.verification.observation import ObservationRequest, came_back_finding
+from blackstart.verify.verification.stored_states import GoodState, HostMemory, Snapshot
 from tests.support.states.guest_cases import BROKEN, SERVING
 from tests.support.states.hypervisor_states import BIOS, container, node, outcome, rebooted, vm
 

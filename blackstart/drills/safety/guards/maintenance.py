@@ -1,0 +1,118 @@
+"""Guards on timing: no maintenance is running, storage is sound, and the UPS is on mains power."""
+
+from __future__ import annotations
+
+from blackstart.drills.preconditions.dependents import Reach
+from blackstart.drills.preconditions.power import declared_readings, power_problems
+from blackstart.drills.preconditions.running_work import work_problems
+from blackstart.drills.preconditions.storage import storage_problems
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    Pass,
+    Request,
+    skipped_hosts_note,
+    unreadable_refusal,
+)
+from blackstart.drills.safety.guards.redundancy import refuse_unless_intact
+from blackstart.model.hosts.ups_status import ups_queries
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
+
+
+class NothingAtWork:
+    """Requires that no backup, migration, snapshot, scrub, resilver or upgrade is running."""
+
+    name = "busy"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse while a task or maintenance is running, or if that cannot be determined."""
+        site = request.site
+        tasks = site.cluster.running_tasks()
+        if tasks.value is None:
+            return unreadable_refusal("which tasks the cluster is running", tasks)
+        inside = [
+            name
+            for name, guest in site.inventory.guests.items()
+            if guest.ssh and guest.running and name in request.expected_down
+        ]
+        nodes = [
+            name
+            for name in site.inventory.nodes
+            if name not in request.unaffected_nas_without_login
+        ]
+        hosts = site.circumstances.running_maintenance((*nodes, *inside))
+        problems = work_problems(Reach(request.impact), tasks, hosts)
+        if busy := [*(problem.text for problem in problems), *_interrupted_deployments(request)]:
+            return (
+                f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
+                "again"
+            )
+        unseen_work = skipped_hosts_note("maintenance on", request.unaffected_nas_without_login)
+        return Pass(
+            "no cluster task is running, and no maintenance is running on "
+            f"{', '.join(hosts)}{unseen_work}"
+        )
+
+
+def _interrupted_deployments(request: Request) -> list[str]:
+    """Describe the machines that MAAS is working on, if the fault affects MAAS or DHCP."""
+    maas, inventory = request.facts.maas, request.site.inventory
+    servers = (*maas_hosts(inventory), *dhcp_hosts(inventory))
+    if maas is None or request.expected_down.isdisjoint(servers):
+        return []
+    if not maas.nodes.known and LEASE_CLIENTS in request.plan.parameters:
+        return [unreadable_refusal("whether MAAS is deploying a machine", maas.nodes)]
+    busy = (node for node in maas.nodes.value or () if node.activity)
+    return [f"{node.hostname} has the status {node.activity} in MAAS" for node in busy]
+
+
+class StorageSound:
+    """Requires that no array, pool or storage is degraded, so a drill is not the second failure."""
+
+    name = "storage"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse if an array or pool is degraded, or a storage is inactive."""
+        site = request.site
+        stores = site.cluster.stores()
+        if stores.value is None:
+            return unreadable_refusal("the state of the storages", stores)
+        nodes = [
+            name
+            for name in site.inventory.nodes
+            if name not in request.unaffected_nas_without_login
+        ]
+        hosts = site.circumstances.storage_health(nodes)
+        if damage := [problem.text for problem in storage_problems(stores.value, hosts)]:
+            return f"storage is degraded: {'; '.join(damage)}; repair that first"
+        if refusal := refuse_unless_intact(request, self.name):
+            return refusal
+        looked = "; ".join(
+            f"{host}: {', '.join(seen.value.seen)}" for host, seen in hosts.items() if seen.value
+        )
+        unseen_disks = skipped_hosts_note(
+            "arrays, pools and disks of", request.unaffected_nas_without_login
+        )
+        return Pass(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
+
+
+class OnMains:
+    """Requires that every UPS is on mains power, since a battery might not last for the drill."""
+
+    name = "ups"
+
+    def refuse(self, request: Request) -> GuardResult:
+        """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
+        inventory = request.site.inventory
+        if not inventory.supplies:
+            return Pass("no UPS is declared")
+        statuses = {
+            label: request.site.circumstances.ups_status(*query)
+            for label, query in ups_queries(inventory).items()
+        }
+        for problem in power_problems(declared_readings(inventory, statuses), inventory.nodes):
+            waive = ", or waive the guard 'ups' with a reason"
+            return f"{problem.text}; {problem.fix}{waive if problem.key not in statuses else ''}"
+        return Pass(
+            "; ".join(f"the UPS {label} reports {seen.value}" for label, seen in statuses.items())
+        )

@@ -1,0 +1,113 @@
+"""The site lock, which allows one drill at a time and shows who holds it, since when and why.
+
+It is an flock(2) on one file per site, so it is always released when its process ends. Locking
+needs no write access to the file, so it also works across users. Incident replays have a separate
+lock in another directory, because each of their drills takes this one.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+
+from blackstart.drills.safety.state_directory import (
+    create_shared_directory,
+    earlier_directories,
+    machine_directory,
+    open_shared,
+    read_shared,
+    unwritable_state_message,
+    user_at_host,
+)
+from blackstart.drivers.base import Clock
+from blackstart.errors import Refusal, UsageError
+from blackstart.runtime.invocation import blackstart_command
+
+lease_directory = machine_directory
+"""Return the directory that holds this machine's site locks."""
+
+
+@contextmanager
+def hold_site_lock(
+    site: str, why: str, clock: Clock, directory: Path, *, stop: str = ""
+) -> Iterator[None]:
+    """Hold the site's lock during the block; ``stop`` is the command that stops a holder.
+
+    Raises ``Refusal`` at once, naming the holder, if another process has the lock, and
+    ``UsageError`` if the lock file cannot be created.
+    """
+    stop = stop or blackstart_command("halt")
+    with ExitStack() as held:
+        file = _acquire_lock(held, directory / f"{site}.json", stop)
+        for older in earlier_directories(directory):
+            if (older / f"{site}.json").exists():  # an earlier version may be running
+                _acquire_lock(held, older / f"{site}.json", stop)
+        holder = {"who": user_at_host(), "pid": os.getpid(), "since": clock.wall(), "why": why}
+        _write_holder(file, json.dumps(holder))
+        try:
+            yield
+        finally:
+            _write_holder(file, "")
+
+
+def _acquire_lock(held: ExitStack, path: Path, stop: str) -> int:
+    try:
+        create_shared_directory(path.parent)
+        file = open_shared(path)
+        held.callback(os.close, file)
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        # Closing is not enough: a child that another thread is starting shares the descriptor.
+        held.callback(fcntl.flock, file, fcntl.LOCK_UN)
+    except BlockingIOError:
+        by = f"lease: site {path.stem} is locked by {_describe_holder(path)}"
+        raise Refusal([f"{by}; wait for that run to finish, or stop it: {stop}"]) from None
+    except OSError as error:
+        raise UsageError(unwritable_state_message(path, error)) from error
+    return file
+
+
+def is_drill_running(site: str) -> bool:
+    """Return whether a drill or rehearsal on this machine holds the site's lock."""
+    flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
+    try:
+        with os.fdopen(os.open(machine_directory() / f"{site}.json", flags)) as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+def can_lock_site(site: str, directory: Path) -> bool:
+    """Return whether the site's lock file exists or can be created.
+
+    If not, no drill can be running, so ``recover`` may proceed without the lock on a full or
+    read-only disk.
+    """
+    path = directory / f"{site}.json"
+    try:
+        create_shared_directory(directory)
+        os.close(open_shared(path))
+    except OSError:
+        return os.path.lexists(path)
+    return True
+
+
+def _write_holder(file: int, text: str) -> None:
+    """Write the holder's details to the lock file, if it is writable; the lock works anyway."""
+    with suppress(OSError):
+        os.ftruncate(file, 0)
+        os.pwrite(file, text.encode(), 0)
+
+
+def _describe_holder(path: Path) -> str:
+    try:
+        holder = json.loads(read_shared(path))
+        since = datetime.fromtimestamp(holder["since"], UTC).isoformat(timespec="seconds")
+        return f"{holder['who']} (process {holder['pid']}) since {since}, for {holder['why']}"
+    except (OSError, ValueError, KeyError, TypeError, OverflowError):
+        return "another process"

@@ -1,0 +1,38 @@
+"""Listen for DHCP offers ahead of a snapshot, of which listening is the longest part."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+from functools import partial
+
+from blackstart.drivers.base import OfferLook
+from blackstart.drivers.timeouts import in_background
+from blackstart.model.values.observed import Observed
+
+
+@dataclass
+class OfferListener:
+    """The ``EarlyOfferLook`` implementation, for the ``interfaces`` of a site's DHCP servers."""
+
+    source: OfferLook
+    interfaces: Collection[str]
+    _started: dict[str, Future[Observed[tuple[str, ...]]]] = field(default_factory=dict)
+
+    def start(self) -> None:
+        """Start listening in the background; the next snapshot uses the result."""
+        self._started = {
+            name: in_background(partial(self.source.look, name)) for name in self.interfaces
+        }
+
+    def discard(self) -> None:
+        """Make the next snapshot listen again."""
+        self._started = {}
+
+    def look(self, interface: str) -> Observed[tuple[str, ...]]:
+        """Return the servers that make an offer. If none did ahead of time, listen again."""
+        started = self._started.pop(interface, None)
+        if started is not None and started.result().value:
+            return started.result()
+        return self.source.look(interface)

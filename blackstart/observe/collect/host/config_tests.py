@@ -1,0 +1,68 @@
+"""Run the configuration test of each active service, such as ``nginx -t``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell_section
+from blackstart.model.values.observed import Observed
+from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
+from blackstart.observe.collect.host.subject import Lines, Reader, Subject
+from blackstart.observe.collect.host.unit_settings import for_each_service
+from blackstart.runtime.redaction import mask_log_line
+
+_SH = ShellFile(__file__)
+_LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")
+_ENVIRONMENT_ERROR = re.compile(
+    r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
+    r"|Cannot allocate memory|Protocol not supported"
+)
+"""Matches errors that come from the test's environment, not from the configuration."""
+_TIMESTAMP = re.compile(
+    r"^\[?(\d\d-\w{3}-)?[\d/:TZ. -]{10,}\]?:? *|(?<=\]) (\d+#\d+:| *\(\d+\) :)|\b\d{10}: "
+    r"|^\d+:[CM] [\w :.]+ # "
+)
+"""Matches times and process ids, which would make the same finding differ between runs."""
+_LONGEST = 300
+
+
+def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
+    """Yield each unit, the message of its configuration test, and whether that test could run."""
+    for line in filter(None, lines):
+        match = _LINE.fullmatch(line)
+        if match is None:
+            raise NotUnderstood(mask_log_line(line)[:80])
+        message = mask_log_line(" ".join(_TIMESTAMP.sub("", match[3]).split()))[:_LONGEST]
+        yield match[2], message, not (match[1] or _ENVIRONMENT_ERROR.search(message))
+
+
+def parse_rejected_configs(lines: Lines) -> dict[str, str]:
+    """Parse the ``UNIT MESSAGE`` lines of services whose configuration test failed."""
+    return {unit: message for unit, message, checked in _parse_test_results(lines) if checked}
+
+
+def parse_untested_configs(lines: Lines) -> dict[str, str]:
+    """Return the services whose configuration test could not run, with the reasons."""
+    return {unit: message for unit, message, checked in _parse_test_results(lines) if not checked}
+
+
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+    return {
+        "config_errors": reader.fact("refused", parse_rejected_configs),
+        "unchecked_configs": reader.fact("refused", parse_untested_configs),
+    }
+
+
+CHECKERS = Subject(
+    _parse_facts,
+    (
+        shell_section(
+            "refused",
+            30,
+            with_read_only_mounts(for_each_service(_SH("checkers"))),
+            source="sshd -t, nginx -t and other services' configuration tests",
+        ),
+    ),
+)

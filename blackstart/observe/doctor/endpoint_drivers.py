@@ -1,0 +1,27 @@
+"""The drivers with which ``doctor`` tests each endpoint of an inventory separately."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from blackstart.drivers.base import CommandRunner, K3sApi, NameLookup, PowerControl
+from blackstart.drivers.endpoint_results import Question
+from blackstart.drivers.maas.api import MaasApi
+from blackstart.drivers.sudo import Privilege
+from blackstart.model.site.inventory import Inventory
+
+
+@dataclass(frozen=True, slots=True)
+class Contacts:
+    """One driver for each kind of endpoint. An API that is not declared is ``None``."""
+
+    inventory: Inventory
+    runner: CommandRunner
+    power: PowerControl
+    names: NameLookup
+    hypervisors: Mapping[str, Question]
+    """The test of each hypervisor API endpoint, by the endpoint's name."""
+    maas: MaasApi | None
+    k3s: K3sApi | None
+    privilege: Callable[[str], Privilege] | None = None

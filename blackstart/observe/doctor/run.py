@@ -1,0 +1,365 @@
+"""Tests every endpoint of an inventory in parallel."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import shlex
+import socket
+import struct
+from collections.abc import Iterator, Mapping
+from functools import partial
+
+from blackstart.drivers.base import K3sApi
+from blackstart.drivers.dhcp.client import CLIENT_PORT, Wire
+from blackstart.drivers.endpoint_results import (
+    Question,
+    misconfigured_result,
+    reachable_result,
+    result_for_error,
+)
+from blackstart.drivers.hypervisors import ssh_driver_of
+from blackstart.drivers.maas import responses as maas_answers
+from blackstart.drivers.maas.api import MaasApi
+from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.sudo import Privilege
+from blackstart.drivers.switches.base import Switch, switch_of
+from blackstart.drivers.timeouts import gather
+from blackstart.errors import DriverError, Rejected
+from blackstart.model.results.reachability import Reach, State
+from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.ssh_access import ssh_command
+from blackstart.model.site.without_ssh import is_nas_without_login, ssh_none_hint
+from blackstart.observe.collect.login import inspect_login
+from blackstart.observe.doctor.endpoint_drivers import Contacts
+from blackstart.observe.probes import icmp
+from blackstart.observe.probes.plan import can_probe_over_ssh
+from blackstart.pace import paced
+
+# --- BMCs, power switches, name servers, and whether this machine can send DHCP requests.
+
+SIOCGIFFLAGS = 0x8913
+"""The ioctl that reads the flags of an interface (netdevice(7))."""
+UP_AND_RUNNING = 0x1 | 0x40
+_DNS_REFUSED = ": REFUSED"
+
+
+def check_bmc(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]:
+    """Test that a node's BMC responds in this protocol and accepts the login."""
+    thing = f"{protocol} {node}"
+    try:
+        state = contacts.power.by_protocol(node)[protocol].state(node)
+    except DriverError as error:
+        seen = result_for_error(thing, error)
+        if seen.state is not State.WRONG:
+            return (seen,)
+        if error.because is not None:
+            return (misconfigured_result(thing, error.because.problem, error.because.fix),)
+        fix = f"correct `user:`, `password:`, `system:` or `ca:` in nodes.{node}.out_of_band"
+        return (misconfigured_result(thing, seen.said, fix),)
+    return (reachable_result(thing, f"the machine is {state}"),)
+
+
+def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
+    """Test that a node's power switch responds and is on, and report whether it has a timer."""
+    switch, declared = switch_of(contacts.power, node), contacts.inventory.nodes[node].power_switch
+    thing, key = f"{switch.kind} {node}", f"nodes.{node}.power_switch"
+    if declared is not None and declared.by_hand:
+        return (
+            reachable_result(
+                thing, "the power is switched by hand, so drills need a terminal and --attended"
+            ),
+        )
+    try:
+        switch.outlet_identity()
+        state = switch.state(node)
+        has_timer = state == "on" and switch.back_on_by(node) == "timer"
+        setting = switch.power_on_setting()
+    except DriverError as error:
+        return (
+            result_for_error(
+                thing, error, f"check that the power switch has power and network; see {key}"
+            ),
+        )
+    if state == "off":
+        rescue = declared.on_by_hand(node) if declared is not None else ""
+        fix = f"{rescue}  # or, if {node} is running, this is the wrong outlet: correct {key}"
+        return (misconfigured_result(thing, f"{switch.label} is off", fix),)
+    if setting is not None and setting.switches_on is False:
+        return (misconfigured_result(thing, setting.describe(switch.label), setting.fix),)
+    if has_timer:
+        return (
+            reachable_result(thing, "the outlet is on, and has a timer that restores the power"),
+        )
+    return (
+        reachable_result(thing, "the outlet is on; it has no timer, so drills need --attended"),
+    )
+
+
+def check_name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
+    """Test that a name server responds. Any response but REFUSED is accepted."""
+    thing, dns = f"dns {server}", contacts.inventory.dns
+    assert dns is not None
+    name = next(iter(dns.names), contacts.inventory.domain)
+    seen = contacts.names.ask(str(dns.servers[server].address), name)
+    if not seen.known:
+        return (Reach(thing=thing, state=State.AWAY, said=f"{seen.source}: {seen.error}"),)
+    if seen.source.endswith(_DNS_REFUSED):
+        fix = "allow queries from this machine (BIND: allow-query; Pi-hole: interface settings)"
+        return (misconfigured_result(thing, seen.source, fix),)
+    return (reachable_result(thing, seen.source),)
+
+
+def report_missing_icmp(inventory: Inventory) -> tuple[Reach, ...]:
+    """Say what it means for drills that this user may not send ICMP."""
+    problem, group = "this user may not send ICMP", os.getgid()
+    fix = f"sudo sysctl -w net.ipv4.ping_group_range='{group} {group}'"
+    if hosts := [it for it in inventory.nodes if not can_probe_over_ssh(inventory, it)]:
+        return (misconfigured_result("icmp", f"{problem}, so drills cannot probe {hosts[0]}", fix),)
+    return (reachable_result("icmp", f"{problem}, so drills probe over ssh; to allow it: {fix}"),)
+
+
+def dhcp_interfaces(inventory: Inventory) -> tuple[str, ...]:
+    """Return the interfaces of this machine on which DHCP requests are sent."""
+    return tuple(sorted({server.interface for server in inventory.dhcp.values()}))
+
+
+def list_interfaces() -> dict[str, bool]:
+    """Return this machine's interfaces, and whether each is up.
+
+    The kernel is queried directly, because /sys/class/net may show another network namespace.
+    """
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        return {name: _is_up(sock, name) for _, name in socket.if_nameindex()}
+
+
+def _is_up(sock: socket.socket, name: str) -> bool:
+    answer = fcntl.ioctl(sock, SIOCGIFFLAGS, struct.pack("16sh14x", name.encode(), 0))
+    flags = struct.unpack("16sH14x", answer)[1]
+    return bool(flags & UP_AND_RUNNING == UP_AND_RUNNING)
+
+
+def check_dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> tuple[Reach, ...]:
+    """Test that this machine can send DHCP requests on an interface, without sending one."""
+    thing, found = f"dhcp {name}", list_interfaces() if found is None else found
+    if name not in found:
+        there = ", ".join(sorted(found))
+        fix = "correct `interface:` under `dhcp:` in the inventory"
+        return (
+            misconfigured_result(
+                thing, f"this machine has no interface {name} (it has {there})", fix
+            ),
+        )
+    if not found[name]:
+        return (
+            misconfigured_result(thing, f"this machine's {name} is down", f"ip link set {name} up"),
+        )
+    try:
+        Wire(name).open().close()
+    except OSError as error:
+        fix = f"find the program that uses the port: ss -ulpn sport = :{CLIENT_PORT}"
+        if error.errno in (errno.EPERM, errno.EACCES):
+            fix = f"run blackstart as root or with CAP_NET_BIND_SERVICE, for UDP port {CLIENT_PORT}"
+        return (
+            misconfigured_result(
+                thing, f"this machine cannot send DHCP requests: {error.strerror}", fix
+            ),
+        )
+    return (reachable_result(thing, f"UDP port {CLIENT_PORT} can be used"),)
+
+
+# --- Hosts by ssh, with one login each, because sshd penalises repeated failures.
+
+LOGIN_S = paced(25.0)
+NEEDS_ROOT = "drills and some facts (arrays, pools, dhcpd.conf) need root"
+SET_PASSWORD = "run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
+
+
+def hosts_to_test(inventory: Inventory) -> tuple[str, ...]:
+    """Return the names of all nodes, and of the guests with ``ssh: true``."""
+    return (*inventory.nodes, *(name for name, guest in inventory.guests.items() if guest.ssh))
+
+
+def check_host(contacts: Contacts, host: str) -> tuple[Reach, ...]:
+    """Test the ssh login to one host, its privileges, and its hypervisor's command line."""
+    thing, access = f"ssh {host}", contacts.inventory.ssh_of(host)
+    if access is None:
+        said = (
+            "`ssh: none`: nothing can be read on this host; to check it, give `ssh:` a user and key"
+        )
+        if is_nas_without_login(contacts.inventory, host):
+            said = "`ssh: none`: verify judges this NAS by what its clients mount"
+        return (Reach(thing=thing, state=State.CLOSED, said=said),)
+    try:
+        login = inspect_login(contacts.runner, host, timeout_s=LOGIN_S)
+    except KeyRefused as error:
+        fix = _key_install_command(contacts.inventory, host, access)
+        return (
+            result_for_error(thing, error, f"{fix}{_suggest_no_login(contacts.inventory, host)}"),
+        )
+    except DriverError as error:
+        return (
+            result_for_error(
+                thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")
+            ),
+        )
+    privilege = contacts.privilege(host) if contacts.privilege else Privilege.NONE
+    if privilege is Privilege.WRONG_PASSWORD:
+        fix = "correct the secret that `sudo_password:` refers to"
+        return (misconfigured_result(thing, f"{access.user} {privilege.value}", fix),)
+    # A container has no kernel, so it has no kernel journal either.
+    if not login.root and not login.journal and host in contacts.inventory.nodes:
+        problem = f"{access.user} may not read the kernel's journal"
+        fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
+        if privilege is Privilege.NEEDS_PASSWORD:
+            problem, fix = f"sudo needs a password for {access.user}", SET_PASSWORD
+        return (misconfigured_result(thing, problem, fix),)
+    identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
+    if not login.root:
+        why = (
+            f"; sudo needs a password: {SET_PASSWORD}"
+            if privilege is Privilege.NEEDS_PASSWORD
+            else ""
+        )
+        identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
+    return (
+        reachable_result(thing, f"as {identity}"),
+        *_check_hypervisor(contacts, host, access.user),
+    )
+
+
+def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reach]:
+    """Test the hypervisor's command line on a node whose guests are controlled over ssh."""
+    driver = ssh_driver_of(contacts.inventory, host)
+    if driver is None:
+        return
+    thing = f"api {host}"
+    try:
+        greeting = driver.check_connection(contacts.runner, contacts.inventory, host)
+    except Rejected as error:
+        fix = driver.fix_for(str(error), user)
+        yield misconfigured_result(thing, str(error), f"{fix}  # on {host}")
+    except DriverError as error:
+        yield result_for_error(thing, error)
+    else:
+        yield reachable_result(thing, greeting)
+
+
+def _suggest_no_login(inventory: Inventory, host: str) -> str:
+    """Return a shell comment that suggests ``ssh: none`` for a NAS, or an empty string."""
+    node = inventory.nodes.get(host)
+    is_nas = node is not None and node.role == "nas"
+    return f"  # or, {ssh_none_hint(host)}" if is_nas else ""
+
+
+def _key_install_command(inventory: Inventory, host: str, access: SshAccess) -> str:
+    """Return the command that installs the key, for a user who can already log in."""
+    address = (inventory.nodes.get(host) or inventory.guests[host]).address
+    scheme, _, path = (access.key or "").partition(":")
+    key = ["-i", path] if scheme == "file" else []
+    if access.jump:
+        return ssh_command(access, str(address), "ssh-copy-id").replace(" -J ", " -o ProxyJump=", 1)
+    port = ["-p", str(access.port)] if access.port != SshAccess().port else []
+    return shlex.join(["ssh-copy-id", *key, *port, f"{access.user}@{address}"])
+
+
+# --- The APIs of MAAS and k3s: they must respond, and grant the permissions that checks need.
+
+ADMINISTRATOR = (
+    "maas createadmin --username blackstart --email blackstart@example.net && "
+    "maas apikey --username blackstart  # run on MAAS, and store the key for `key:`"
+)
+NODE_READER = (
+    "kubectl -n kube-system create serviceaccount blackstart && "
+    "kubectl create clusterrole blackstart --verb=list --resource=nodes && "
+    "kubectl create clusterrolebinding blackstart --clusterrole=blackstart "
+    "--serviceaccount=kube-system:blackstart && "
+    "kubectl -n kube-system create token blackstart --duration=2160h  # store it for `token:`"
+)
+_AUTH_STATUSES = (" 401 ", " 403 ")
+
+
+def check_maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
+    """Test that MAAS responds, and that the API key belongs to an administrator."""
+    thing = "maas"
+    try:
+        administrator = maas_answers.parse_is_administrator(api.get("users/", op="whoami"))
+    except DriverError as error:
+        return (result_for_error(thing, error),)
+    if not administrator:
+        said = "the API key's owner is not an administrator, so MAAS silently omits most data"
+        return (misconfigured_result(thing, said, ADMINISTRATOR),)
+    readable = inventory.maas is not None and inventory.maas.url.startswith("http:")
+    warning = "; over http:// every host on the network can read the key"
+    return (reachable_result(thing, f"as an administrator{warning * readable}"),)
+
+
+def check_k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
+    """Test that one k3s server responds, and report whether it is ready."""
+    thing = f"k3s {server}"
+    try:
+        failing = api.failing(server)
+    except DriverError as error:
+        return (result_for_error(thing, error, _permission_fix(error)),)
+    readiness = f"and is not ready: {', '.join(failing)}" if failing else "and is ready"
+    return (reachable_result(thing, f"responds {readiness}"),)
+
+
+def check_k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
+    """Test that the k3s token may list the cluster's nodes."""
+    try:
+        nodes = api.nodes()
+    except DriverError as error:
+        return (result_for_error("k3s nodes", error, _permission_fix(error)),)
+    return (reachable_result("k3s nodes", f"nodes listed: {len(nodes)}"),)
+
+
+def _permission_fix(error: DriverError) -> str:
+    refused = isinstance(error, Rejected) and any(code in str(error) for code in _AUTH_STATUSES)
+    return NODE_READER if refused else ""
+
+
+# --- Tests every endpoint of an inventory in parallel.
+
+WORKERS = 32
+DEADLINE_S = paced(60.0)
+
+
+def check_all_endpoints(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reach, ...]:
+    """Test every endpoint; one without an answer after ``deadline_s`` seconds counts as down."""
+    tests = _endpoint_tests(contacts)
+    answers = gather(tests, workers=max(WORKERS, 1), timeout_s=deadline_s)
+    return tuple(item for thing, answer in answers.items() for item in _as_results(thing, answer))
+
+
+def _as_results(thing: str, answer: tuple[Reach, ...] | DriverError) -> tuple[Reach, ...]:
+    return (result_for_error(thing, answer),) if isinstance(answer, DriverError) else answer
+
+
+def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
+    inventory = contacts.inventory
+    tests: dict[str, Question] = {}
+    for host in hosts_to_test(inventory):
+        tests[f"ssh {host}"] = partial(check_host, contacts, host)
+    tests |= contacts.hypervisors
+    if contacts.maas is not None:
+        tests["maas"] = partial(check_maas, inventory, contacts.maas)
+    if contacts.k3s is not None:
+        for server in contacts.k3s.servers:
+            tests[f"k3s {server}"] = partial(check_k3s_server, contacts.k3s, server)
+        tests["k3s nodes"] = partial(check_k3s_nodes, contacts.k3s)
+    for node in inventory.nodes:
+        for protocol, driver in contacts.power.by_protocol(node).items():
+            tests[f"{protocol} {node}"] = (
+                partial(check_power_switch, contacts, node)
+                if isinstance(driver, Switch)
+                else partial(check_bmc, contacts, node, protocol)
+            )
+    for server in inventory.dns.servers if inventory.dns else ():
+        tests[f"dns {server}"] = partial(check_name_server, contacts, server)
+    for interface in dhcp_interfaces(inventory):
+        tests[f"dhcp {interface}"] = partial(check_dhcp_interface, interface)
+    if not icmp.may_ping():
+        tests["icmp"] = partial(report_missing_icmp, inventory)
+    return tests

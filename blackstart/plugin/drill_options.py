@@ -1,0 +1,71 @@
+"""Build the options of a drill from pytest's command line and the test's marker."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from functools import partial
+from typing import TYPE_CHECKING
+
+import pytest
+
+from blackstart.errors import UsageError
+from blackstart.pace import paced
+from blackstart.plugin import settings
+from blackstart.plugin.consent_hints import want_consent
+from blackstart.plugin.targets import is_selected_by_name
+
+if TYPE_CHECKING:
+    from blackstart.drills.safety.options import Terms
+
+WAIVED = pytest.StashKey[Mapping[str, str]]()
+
+
+def terms_of(item: pytest.Item, *, is_unattended: bool) -> Terms:
+    """Return the options of a test's drill on a real site. Raises ``UsageError``."""
+    from blackstart.drills.safety.options import Terms, unused_path
+    from blackstart.drills.safety.site_lock import lease_directory
+    from blackstart.model.values.durations import parse_duration
+    from blackstart.reports.drill.previous_times import past_drills
+
+    config, marker = item.config, item.get_closest_marker("drill")
+    if marker is None or "budget" not in marker.kwargs:
+        raise UsageError(f"{item.nodeid}: add @pytest.mark.drill(fault=..., budget='5m')")
+    is_attended, schedule = config.getoption("attended"), config.getoption("of_schedule")
+    if is_attended and is_unattended:
+        raise UsageError("give --attended or --unattended, not both")
+    drills = config.rootpath / str(config.getoption("drills"))
+    stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
+    name = f"{stamp}-{item.name}".translate(str.maketrans("[]/", "--_")).rstrip("-")
+    return Terms(
+        scenario=item.name,
+        budget_s=paced(parse_duration(marker.kwargs["budget"])),
+        armed=config.getoption("arm"),
+        directory=unused_path(drills / name),
+        drills=drills,
+        past_drills=partial(past_drills, drills=drills),
+        leases=lease_directory(),
+        plan_only=config.getoption("plan"),
+        waive=config.stash[WAIVED],
+        attended=is_attended,
+        unattended=is_unattended,
+        watched=not is_unattended and bool(is_attended or schedule or not is_ci_job()),
+        schedule=schedule,
+        test=item.nodeid,
+        named=is_selected_by_name(config, item.name.partition("[")[0]),
+        settings=settings.checked_settings(item.session),
+        duration=settings.duration_of(item, marker),
+        want_consent=partial(want_consent, config, item.nodeid),
+    )
+
+
+def is_ci_job() -> bool:
+    """Return whether the variable ``CI`` is set and this process has no terminal."""
+    if os.environ.get("CI", "").lower() in ("", "0", "false"):
+        return False
+    try:  # pytest has redirected the standard streams
+        os.close(os.open(os.ctermid(), os.O_RDONLY | os.O_NOCTTY))
+    except OSError:
+        return True
+    return False

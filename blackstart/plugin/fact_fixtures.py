@@ -1,0 +1,257 @@
+"""The fixtures that give checks their facts about the site, each read once per run."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from blackstart.errors import DriverError, Unproven
+from blackstart.plugin.census import read_cluster_views, read_site
+
+if TYPE_CHECKING:
+    from blackstart.drivers.base import Site
+    from blackstart.model.hosts.boot import HostBootFacts
+    from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+    from blackstart.model.outages.boot_graph import BootGraph
+    from blackstart.model.outages.boot_schedule import BootPrediction
+    from blackstart.model.results.finding import Finding
+    from blackstart.model.site.inventory import Inventory
+    from blackstart.model.snapshots.cluster import Cluster, View
+    from blackstart.model.snapshots.facts import SiteFacts
+    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+    from blackstart.model.values.observed import Observed
+    from blackstart.observe.hoststate.model import HostState
+    from blackstart.predict.power.forecast import PowerForecast
+    from blackstart.predict.upgrades.pending import PendingUpgrade
+
+
+HOST_STATES = pytest.StashKey["dict[str, HostState]"]()
+"""The states that ``verify`` has read before the checks."""
+_Views = tuple[Mapping[str, "View"], Sequence["Cluster"]]
+CLUSTER_VIEWS = pytest.StashKey[_Views]()
+"""The views in those states, and the earlier clusters that complete them."""
+SERVICE_FINDINGS = pytest.StashKey[Sequence["Finding"]]()
+"""The results of the requests that ``verify`` has sent to the declared services."""
+NO_PROXMOX = "the inventory declares no Proxmox VE API"
+
+
+@pytest.fixture(scope="session")
+def looks(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
+    """Read the site. Projects override this released name, so the other fixtures request it."""
+    return read_site(request, inventory)
+
+
+@pytest.fixture(scope="session")
+def raw_facts(looks: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return everything that was read from the site, each part a result or a ``DriverError``."""
+    return looks
+
+
+@pytest.fixture(scope="session")
+def facts(looks: Mapping[str, Any]) -> SiteFacts:
+    """Return the current state of the site's nodes, guests and mounts."""
+    from blackstart.model.snapshots.facts import SiteFacts
+    from blackstart.observe.collect.snapshots import FACTS
+
+    found = looks[FACTS]
+    if isinstance(found, DriverError):
+        raise Unproven(f"the site could not be read: {found}")
+    return SiteFacts.model_validate(found)
+
+
+@pytest.fixture(scope="session")
+def host_boots(looks: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
+    """Extract the boot facts. Projects override this released name."""
+    from blackstart.observe.collect.snapshots import HOSTS
+
+    found: Mapping[str, HostBootFacts] | DriverError = looks[HOSTS]
+    if isinstance(found, DriverError):
+        raise Unproven(f"no host could be read: {found}")
+    return found
+
+
+@pytest.fixture(scope="session")
+def host_boot_facts(host_boots: Mapping[str, HostBootFacts]) -> Mapping[str, HostBootFacts]:
+    """Return each host's boot configuration and state, by host name."""
+    return host_boots
+
+
+@pytest.fixture(scope="session")
+def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
+    """Return what each host runs, answers and stores. Hosts that were not read are left out."""
+    from blackstart.verify.verification.observe import read_states
+
+    if HOST_STATES in request.config.stash or request.config.getoption("engine"):
+        return request.config.stash.get(HOST_STATES, {})
+    return read_states(request.getfixturevalue("site"))
+
+
+@pytest.fixture(scope="session")
+def cluster_views(
+    request: pytest.FixtureRequest, inventory: Inventory
+) -> Mapping[str, Observed[View]]:
+    """Return what each node and guest that was read reports about its clusters."""
+    from blackstart.model.values.observed import Observed
+
+    return {
+        name: Observed(source=f"ssh {name}", error=view.error)
+        if view.error
+        else Observed(source=f"ssh {name}", value=view)
+        for name, view in _survey(request, inventory)[0].items()
+    }
+
+
+@pytest.fixture(scope="session")
+def clusters(
+    request: pytest.FixtureRequest, inventory: Inventory, facts: SiteFacts
+) -> tuple[Cluster, ...]:
+    """Return the site's clusters, with the health of their members and the holders of roles."""
+    from blackstart.model.snapshots.cluster import CLUSTERS
+    from blackstart.observe.clusters.merge import merge
+
+    merged = merge(inventory, *_survey(request, inventory), facts)
+    if file := request.config.getoption("clusters_file", None):
+        Path(file).write_bytes(CLUSTERS.dump_json(merged))
+    return merged
+
+
+def _survey(request: pytest.FixtureRequest, inventory: Inventory) -> _Views:
+    if CLUSTER_VIEWS not in request.config.stash:
+        request.config.stash[CLUSTER_VIEWS] = read_cluster_views(request, inventory)
+    return request.config.stash[CLUSTER_VIEWS]
+
+
+@pytest.fixture(scope="session")
+def host_dues(
+    request: pytest.FixtureRequest, inventory: Inventory, host_boots: Mapping[str, HostBootFacts]
+) -> Mapping[str, PendingUpgrade]:
+    """Read the pending upgrades. Projects override this released name."""
+    from blackstart.predict.upgrades.collect import (
+        read_pending_upgrades,
+        summarise_pending_upgrades,
+    )
+
+    engine, file = map(request.config.getoption, ("engine", "due_lines"))
+    if engine is None:
+        dues = read_pending_upgrades(request.getfixturevalue("site").runner, host_boots)
+    else:
+        from blackstart.plugin.engine import read_upgrades_on_workers
+
+        dues = read_upgrades_on_workers(engine, inventory, host_boots)
+    if file is not None:
+        Path(file).write_text(
+            json.dumps(summarise_pending_upgrades(dues, host_boots), indent=1) + "\n", "utf-8"
+        )
+    return dues
+
+
+@pytest.fixture(scope="session")
+def pending_upgrades(host_dues: Mapping[str, PendingUpgrade]) -> Mapping[str, PendingUpgrade]:
+    """Return each host's pending upgrades. A check that uses this runs only before an upgrade."""
+    return host_dues
+
+
+@pytest.fixture(scope="session")
+def readiness(looks: Mapping[str, Any]) -> HypervisorAndBmcFacts:
+    """Extract the facts about hypervisors and BMCs. Projects override this released name."""
+    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+    from blackstart.observe.collect.snapshots import READINESS
+
+    found = looks.get(READINESS, HypervisorAndBmcFacts())
+    if isinstance(found, DriverError):
+        raise Unproven(f"the site could not be read: {found}")
+    return HypervisorAndBmcFacts.model_validate(found)
+
+
+@pytest.fixture(scope="session")
+def hypervisor_and_bmc_facts(readiness: HypervisorAndBmcFacts) -> HypervisorAndBmcFacts:
+    """Return the data from hypervisors' APIs, BMCs and configuration backups."""
+    return readiness
+
+
+@pytest.fixture
+def with_proxmox(inventory: Inventory) -> None:
+    """Deprecated; use ``requires_proxmox``."""
+    if inventory.proxmox is None:
+        pytest.skip(NO_PROXMOX)
+
+
+@pytest.fixture
+def requires_proxmox(with_proxmox: None) -> None:
+    """Skip the check if the inventory declares no Proxmox VE API."""
+
+
+@pytest.fixture
+def proxmox(readiness: HypervisorAndBmcFacts, inventory: Inventory) -> ProxmoxFacts:
+    """Return the data from the Proxmox VE API; skip the check if the inventory declares none."""
+    if inventory.proxmox is None:
+        pytest.skip(NO_PROXMOX)
+    if readiness.proxmox is None:
+        raise Unproven("the Proxmox VE API was not queried")
+    return readiness.proxmox
+
+
+# Fixtures that are derived from the facts.
+
+
+@pytest.fixture(scope="session")
+def boot_graph(
+    inventory: Inventory,
+    facts: SiteFacts,
+    host_boots: Mapping[str, HostBootFacts],
+    readiness: HypervisorAndBmcFacts,
+) -> BootGraph:
+    """Return the graph of the site's boot dependencies after a cold start."""
+    from blackstart.predict.graph.build import boot_graph as built
+    from blackstart.predict.graph.builder import boot_inputs
+
+    return built(boot_inputs(inventory, facts, host_boots, readiness.proxmox))
+
+
+@pytest.fixture
+def boot_prediction(site: Site, pytestconfig: pytest.Config) -> BootPrediction:
+    """Predict when each part of the site is up after a cold start, from facts and past drills."""
+    from blackstart.plugin.display import DISPLAY, is_quiet
+    from blackstart.predict.forecast.boot_inputs import boot_inputs_of
+    from blackstart.predict.graph.build import boot_graph as built
+    from blackstart.predict.graph.outlook import predict_cold_start
+    from blackstart.reports.drill.previous_times import boot_recovery_history
+
+    display = pytestconfig.stash.get(DISPLAY, None)
+    if display and is_quiet(pytestconfig) and not site.simulated:  # it can take minutes
+        display.print("read", "each host's boot configuration, to predict the start order")
+    drills = pytestconfig.rootpath / str(pytestconfig.getoption("drills"))
+    inventory = site.inventory
+    measured = [(item.drill, item.back_s) for item in boot_recovery_history(inventory.site, drills)]
+    return predict_cold_start(built(boot_inputs_of(site)), inventory, measured)
+
+
+@pytest.fixture(scope="session")
+def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> PowerForecast:
+    """Predict the effect of a power failure; skip the check if the inventory declares no UPS."""
+    from blackstart.predict.power.forecast import NO_UPS, site_forecast
+    from blackstart.predict.power.page import save_forecast
+    from blackstart.reports.drill.previous_times import measured_stops
+
+    config = request.config
+    drills = config.invocation_params.dir / str(config.getoption("drills"))
+    forecast = None
+    if inventory.supplies:
+        hosts, ready = map(request.getfixturevalue, ("host_boots", "readiness"))
+        forecast = site_forecast(inventory, hosts, ready, measured_stops(inventory.site, drills))
+    with_allure = config.getoption("allure_report_dir", None)
+    if with_allure or config.getoption("keep_forecast"):
+        save_forecast(drills, inventory.site, forecast)
+    if forecast is None:
+        pytest.skip(NO_UPS)
+    if with_allure:
+        import allure
+
+        from blackstart.predict.power.timeline import render_svg_file
+
+        allure.attach(render_svg_file(forecast), "Power failure", allure.attachment_type.SVG)
+    return forecast

@@ -1,0 +1,194 @@
+"""The key points of a drill: the cause of its verdict, its recovery time, and what to do next."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+
+from blackstart.drills.invariants.came_back import NAME as CAME_BACK
+from blackstart.model.results.coverage import Coverage
+from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
+from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.text import join_first
+from blackstart.observe.suites.judge import NAME as SUITE
+from blackstart.reports.drill.budget import applied_budget
+from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.previous_times import recovery_times_of
+from blackstart.reports.drill.service_times import describe_last, slowest_first
+from blackstart.reports.drill.summary import Summary
+from blackstart.reports.findings.drill_runs import finding_ids
+
+MOST = 5
+"""How many items of a list are named; the rest are counted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Gist:
+    """The key points of one drill, as text for a report.
+
+    ``recovery`` compares the recovery time with its objective (RTO). ``share`` is their ratio, or
+    ``None`` if not everything recovered, or if the drill ran on twins.
+    """
+
+    cause: str
+    recovery: str
+    share: float | None
+    to_do: tuple[str, ...]
+
+
+def key_points_of(recorded: Recorded, summary: Summary) -> Gist:
+    """Return the key points of a drill."""
+    took_s = recovery_s(recorded, summary)
+    budget = applied_budget(summary, recorded.subjects, took_s)
+    if took_s is not None and summary.twin:
+        said = (
+            f"not measured: the twins took {format_duration(took_s)}, and no budget applies to them"
+        )
+    elif took_s is not None:
+        relation = "over" if took_s > budget.seconds else "within"
+        what, limit = describe_recovered(summary), format_duration(budget.seconds)
+        said = f"{what} recovered in {format_duration(took_s)}, {relation} the {limit} "
+        said += budget.key or "budget"
+        if last := describe_last(summary, took_s):
+            said += f"; the last was {last}"
+    elif not summary.complete:
+        said = f"not measured: the drill did not finish ({budget})"
+    elif summary.marks.active_at is None:
+        said = f"not measured: no fault took effect ({budget})"
+    elif unrecovered_subjects(summary):
+        said = f"not everything had recovered when the drill ended ({budget})"
+    elif lost := [str(service) for service in slowest_first(summary) if service.is_lost]:
+        said = f"{join_first(lost, MOST, ', ')} had not recovered when the drill ended ({budget})"
+    else:
+        said = f"no probe saw an outage ({budget})"
+    share = None if took_s is None or summary.twin else took_s / budget.seconds
+    return Gist(
+        explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
+    )
+
+
+def describe_recovered(summary: Summary) -> str:
+    """Say what a drill's recovery time covers, which is not everything if a host lost something."""
+    if not any(
+        it.name in (CAME_BACK, SUITE, MONITORS_AGREE)
+        for it in summary.judgements_with(Verdict.FAIL)
+    ):
+        return "everything"
+    return f"only the {'timed' if summary.services else 'probed'} hosts and services"
+
+
+def warnings_of(summary: Summary) -> Iterator[str]:
+    """Yield each difference that may be intended, and each service that came back late."""
+    for host in summary.hosts:
+        yield from (f"{host.host}: {row.details}" for row in host.rows if row.result == "warning")
+    if summary.monitors is not None:
+        yield from (*summary.monitors.warnings, *summary.alerting.warnings)
+    for service in slowest_first(summary):
+        if service.is_late:
+            budget = format_duration(service.host.budget_s)
+            yield (
+                f"{service} was back after {service.describe_return()}, "
+                f"over its host's budget of {budget}"
+            )
+
+
+def describe_gaps(summaries: Iterable[Summary], *, everything: bool = False) -> Iterator[str]:
+    """Yield what these drills did not compare, once: a line for each host, or for each gap."""
+    by_host: dict[str, dict[str, str]] = {}
+    for summary in summaries:
+        for host in summary.hosts:
+            own = by_host.setdefault(host.host, {})
+            # A service's ports may differ between drills, so the text after its name is left out.
+            known = {*own.values()}
+            named = ((gap, gap.partition(": ")[0]) for gap in host.uncompared)
+            own |= {gap: name for gap, name in named if name not in known}
+    for name, gaps in by_host.items():
+        texts = Coverage(not_compared=tuple(gaps)).describe_gaps(everything=everything)
+        yield from (f"{name}: {text}" for text in texts)
+
+
+def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
+    """Return the seconds until everything had recovered, or ``None`` if that is unknown."""
+    marks = summary.marks
+    if marks.recovered_at is None or marks.injected_at is None:
+        return None
+    comeback = recovery_times_of(summary, recorded.directory)
+    if comeback is not None:
+        return max(comeback.back_s.values())
+    return marks.recovered_at - marks.injected_at
+
+
+def explain_verdict(recorded: Recorded, summary: Summary) -> str:
+    """Explain a drill's verdict in one phrase.
+
+    If several things did not recover, it names only those that the others run on.
+    """
+    if summary.open_faults:
+        return f"NOT REVERTED: {', '.join(summary.open_faults)}"
+    if summary.verdict is Verdict.PASS:
+        took_s = None if summary.twin else recovery_s(recorded, summary)
+        return "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
+    gone = unrecovered_subjects(summary)
+    under = {subject.name: subject.under for subject in recorded.subjects}
+    roots = sorted(name for name in gone if not _runs_on_failed_host(name, gone, under))
+    if not roots:
+        return summary.reason
+    named = join_first((name.partition("/")[2] for name in roots), MOST)
+    behind = len(gone) - len(roots)
+    return f"did not recover: {named}" + f" (dependents also down: {behind})" * bool(behind)
+
+
+def unrecovered_subjects(summary: Summary) -> frozenset[str]:
+    """Return the probed subjects that went down and had not recovered when the drill ended."""
+    return frozenset(
+        item.subject
+        for item in summary.probes
+        if item.distrusted is None and item.outage is not None and item.recovered_at is None
+    )
+
+
+def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str | None]) -> bool:
+    """Return whether a subject runs, directly or indirectly, on one of those that are ``gone``."""
+    carrier = under.get(name)
+    return carrier is not None and (carrier in gone or _runs_on_failed_host(carrier, gone, under))
+
+
+def list_causes(summary: Summary) -> list[str]:
+    """Return each result behind a drill's verdict, without those that only sum up others."""
+    results = summary.judgements_with(summary.verdict)
+    causes = [item for item in results if not repeats_comparison(item)] or results
+    return [f"{item.name} [{item.target}]: {item.reason}" for item in causes]
+
+
+def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
+    if summary.kind is not SiteKind.REAL:
+        yield from (
+            f"a real drill would be refused by the guard {reason}"
+            for reason in summary.not_permitted
+        )
+        yield from (
+            f"{item.name} [{item.target}]: {item.reason}"
+            for item in summary.judgements_with(summary.verdict)[:MOST]
+            if summary.verdict is not Verdict.PASS
+        )
+        return
+    if summary.open_faults:
+        yield f"revert the fault: {recorded.command_line('recover')}"
+    if summary.verdict is Verdict.PASS:
+        return
+    if summary.refused:
+        yield from summary.refused
+        return
+    wrong = list_causes(summary)
+    yield from wrong[:MOST]
+    if len(wrong) > MOST:
+        yield f"{len(wrong) - MOST} more are listed below"
+    if summary.verdict is Verdict.FAIL:
+        ids = " ".join(finding_ids(summary))
+        assign = recorded.command_line(f"findings assign OWNER {ids} --due DAY")
+        yield f"assign an owner and a due date: {assign}"
+    elif not summary.plan_only:
+        yield "run the drill again, because this one is unproven"

@@ -1,0 +1,189 @@
+"""Store each host's last state, so that its next reboot can be judged."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from pydantic import AwareDatetime, Field
+
+from blackstart.errors import UsageError
+from blackstart.loader.stored import load_record
+from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Record
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.monitors.baseline import Baseline
+from blackstart.reports.findings.store import exclusive_lock
+from blackstart.runtime.directories import VERIFIED, site_path, user_state_directory
+from blackstart.runtime.permissions import private_directory, write_private
+from blackstart.runtime.redaction import without_secrets
+
+FORMAT = 4
+"""Format 3 lacks the drills, 2 also the clusters, and 1 also the neighbours and confirmations.
+
+All these fields have defaults.
+"""
+PLAN_LASTS = timedelta(days=1)
+
+
+class Snapshot(Record):
+    """A host's state during one boot."""
+
+    at: AwareDatetime
+    boot_id: str
+    state: HostState
+
+
+class NeighbourReboot(Record):
+    """The reboot of another host. One that ``is_planned`` was announced by ``--before``."""
+
+    host: str
+    at: AwareDatetime
+    is_planned: bool = False
+
+
+class GoodState(Record):
+    """A state before a reboot, to which the host is not yet known to have returned for good.
+
+    Attributes:
+        missing: The keys of what was lost or could not be read; ``None`` until the reboot has been
+            judged.
+        returned: The services that came back, and must keep running until ``confirm_at``.
+        stopped: The services that the owner has stopped or removed.
+        packages: The package with which each of those was removed.
+        beside: The reboot, if it was that of another host.
+        suspects: If a drill has read the host since the reboot, the keys of what was missing then.
+        is_of_drill: Whether a drill has judged the reboot, and has the findings about its losses.
+    """
+
+    snapshot: Snapshot
+    judged_at: AwareDatetime | None = None
+    missing: tuple[str, ...] | None = None
+    returned: tuple[str, ...] = ()
+    confirm_at: AwareDatetime | None = None
+    stopped: tuple[str, ...] = ()
+    packages: dict[str, str] = Field(default_factory=dict)
+    beside: NeighbourReboot | None = None
+    suspects: tuple[str, ...] | None = None
+    is_of_drill: bool = False
+
+    def without_confirmation(self) -> GoodState:
+        """Return this state as it is kept only for what is missing."""
+        return self.model_copy(update={"confirm_at": None, "returned": ()})
+
+
+class PlannedReboot(Record):
+    """The time and the boot in which ``--before reboot:HOST`` or ``cold-start`` last ran."""
+
+    at: AwareDatetime
+    boot_id: str
+    run_began: AwareDatetime | None = None
+    is_cold_start: bool = False
+
+
+class DrillVerdict(Record):
+    """A drill's verdict on a host, which is also that on a boot between these times."""
+
+    drill: str
+    began: AwareDatetime
+    ended: AwareDatetime
+    verdict: Verdict
+
+    def applied_to(self, boot: ObservedBoot) -> ObservedBoot:
+        """Return a boot that another run has judged. If it is the drill's, a failure stays one."""
+        if not self.began <= boot.at <= self.ended:
+            return boot
+        if self.verdict is not Verdict.FAIL:
+            return boot.model_copy(update={"drill": self.drill})
+        failed = f"; it failed in the drill {self.drill}"
+        texts = {"summary": boot.summary + failed, "brief": boot.brief + failed}
+        return boot.model_copy(update={"drill": self.drill, "verdict": Verdict.FAIL, **texts})
+
+
+class MonitorBaseline(Record):
+    """What the owner's monitors showed during one boot of a host."""
+
+    boot_id: str
+    baseline: Baseline
+
+
+class HostMemory(Record):
+    """Everything that the record has about one host.
+
+    Attributes:
+        boot: Its last judged reboot.
+        services: Since when each has been seen running.
+        pinned: Its state from before the reboot of another host, until that has been judged.
+        drill: The last drill in which it may have booted.
+    """
+
+    format: int = Field(default=FORMAT, ge=1, le=FORMAT)
+    at: AwareDatetime | None = None
+    latest: Snapshot | None = None
+    good: tuple[GoodState, ...] = ()
+    boot: ObservedBoot | None = None
+    planned: PlannedReboot | None = None
+    services: dict[str, AwareDatetime] = Field(default_factory=dict)
+    pinned: Snapshot | None = None
+    drill: DrillVerdict | None = None
+    monitors: MonitorBaseline | None = None
+    monitors_before_upgrade: Baseline | None = None
+
+    @property
+    def is_starting(self) -> bool:
+        """Return whether it has a reboot of its own that could not be judged yet."""
+        return any(good.missing is None and good.beside is None for good in self.good)
+
+    def valid_plan(self, now: datetime) -> PlannedReboot | None:
+        """Return the planned reboot, unless it has expired."""
+        return self.planned if self.planned and now - self.planned.at < PLAN_LASTS else None
+
+    def in_boot(self, boot_id: str) -> HostMemory:
+        """Return this memory for a boot. In a new one, the latest state becomes a good state."""
+        if self.latest is None or self.latest.boot_id == boot_id:
+            return self
+        older = (good.without_confirmation() for good in self.good if good.missing != ())
+        good = (*older, GoodState(snapshot=self.latest))
+        return self.model_copy(update={"latest": None, "pinned": None, "good": good})
+
+
+def named_hosts_directory() -> Path:
+    """Return the directory with a folder for each host that was verified without an inventory."""
+    return user_state_directory() / "hosts"
+
+
+def memory_file(inventory: Inventory, host: str, *, named: bool = False) -> Path:
+    """Return the file of a host of a site, or of one that was ``named`` on the command line."""
+    if not named:
+        return site_path(VERIFIED) / "states" / inventory.site / f"{host}.json"
+    address = (inventory.nodes.get(host) or inventory.guests[host]).address
+    login = inventory.ssh_of(host)
+    return named_hosts_directory() / f"{host}@{address}:{login.port if login else 22}/state.json"
+
+
+def read_memory(file: Path) -> HostMemory:
+    """Read a host's file; a missing one is empty. Raises ``UsageError``."""
+    return load_record(file, HostMemory, "delete it to record the host anew") or HostMemory()
+
+
+def read_running_services(inventory: Inventory) -> dict[str, dict[str, datetime]]:
+    """Return the ``services`` of each host whose file can be read."""
+    services = {}
+    for host in hosts_with_login(inventory):
+        with suppress(UsageError):  # verify reports it
+            services[host] = read_memory(memory_file(inventory, host)).services
+    return services
+
+
+def update_memory(file: Path, change: Callable[[HostMemory], HostMemory]) -> None:
+    """Change a host's file under its lock. Raises ``OSError`` or ``UsageError``."""
+    private_directory(file.parent)
+    with exclusive_lock(file.with_suffix(".lock")):
+        content = change(read_memory(file)).model_dump(mode="json", exclude_defaults=True)
+        write_private(file, json.dumps({**without_secrets(content), "format": FORMAT}))
