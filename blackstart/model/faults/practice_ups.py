@@ -17,7 +17,7 @@ Seconds = Annotated[float, Field(ge=0, le=LONGEST_WAIT_S)]
 
 
 class Traits(Record):
-    """The timing and behaviour of the emulated UPS; see ``Supply`` in ``blackstart.predict.power``."""
+    """The timing and behaviour of the emulated UPS; see ``Supply`` in ``predict.power``."""
 
     runtime_s: Seconds = 600.0
     low_s: Seconds = 300.0

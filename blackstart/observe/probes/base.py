@@ -70,7 +70,7 @@ class Probe(Protocol):
 
     @property
     def subject(self) -> str:
-        """Return the full name of the probed subject (see ``blackstart.model.outages.subjects``)."""
+        """Return the full name of the probed subject (see ``model.outages.subjects``)."""
 
     @property
     def timeout_s(self) -> float:

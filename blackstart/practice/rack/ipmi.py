@@ -1,7 +1,7 @@
 """IPMI 2.0 for the rack's BMCs, served by one process of OpenIPMI's emulator for each machine. The
 emulator switches the power through the rack controller's command socket
-(`blackstart.practice.rack.chassis`). Its Serial over LAN is read-only, and shows the console output from the
-time of the connection.
+(`blackstart.practice.rack.chassis`). Its Serial over LAN is read-only, and shows the console output
+from the time of the connection.
 """
 
 from __future__ import annotations

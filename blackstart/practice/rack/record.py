@@ -66,7 +66,7 @@ class Record:
     """The stored description of the rack that runs on this computer.
 
     - ``phase``: ``starting`` until all machines are ready.
-    - ``slowness``: how many times longer than usual its machines take (``blackstart.practice.rack.speed``).
+    - ``slowness``: how many times longer than usual its machines take (``practice.rack.speed``).
     - ``made_at``: the Unix time at which its machines were created or last reset.
     - ``kvm``: whether they run with hardware virtualisation.
     """

@@ -1,7 +1,8 @@
 """A shell for simulated hosts, which executes the commands that production code sends.
 
-``command_patterns.py`` recognises the commands. Steps defined in a fault's module simulate themselves. This
-module implements the shared steps, and the queries about boots, guests and the cluster.
+``command_patterns.py`` recognises the commands. Steps defined in a fault's module simulate
+themselves. This module implements the shared steps, and the queries about boots, guests and the
+cluster.
 """
 # ruff: noqa: ARG002 - all command handlers have the same signature
 

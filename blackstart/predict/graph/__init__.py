@@ -9,5 +9,5 @@ Entry points: ``build.boot_graph`` builds the graph, and ``outlook`` analyses it
 - ``cycles``: find dependency cycles, and guests that start too early.
 - ``failures``: find single points of failure, and the failure domains of redundant groups.
 
-The records are in ``blackstart.model.outages.boot_graph``, and the output in ``reports.boot_graph``.
+The records are in ``model.outages.boot_graph``, and the output in ``reports.boot_graph``.
 """

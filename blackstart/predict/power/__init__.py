@@ -8,6 +8,7 @@ Entry point: ``forecast.site_forecast``, used by ``blackstart power`` and the po
 - ``simulate`` simulates one outage sequence (a "history"), and ``outlook`` all outage lengths.
 - ``fixes``: explain each problem and find a fix. ``model`` has the result records.
 - ``forecast``: derive the verdict, the problems and the unproven items.
-- ``report``, ``timeline``, ``page``: terminal and JSON, the SVG chart, the stored file and its HTML.
+- ``report``, ``timeline``, ``page``: terminal and JSON, the SVG chart, the stored file and its
+  HTML.
 - ``faults``, ``ups_shutdown``: the faults ``power-history`` and ``ups-shutdown``.
 """

@@ -11,5 +11,6 @@ Entry point: ``report.Upgrading``, used by ``verify --before upgrade`` and ``--a
 - ``collect_states``: read the state and rollback options of all hosts. ``order`` sorts the nodes.
 - ``collect_guest``: find a guest's pending packages and images (``model``), for ``rehearse``.
 - ``downloads``, ``registry``: download and verify those packages and images.
-- ``file_transfer``, ``jobs``: install them in a copy or twin. ``job_log``, ``installed``: read the result.
+- ``file_transfer``, ``jobs``: install them in a copy or twin. ``job_log``, ``installed``: read the
+  result.
 """
