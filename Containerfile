@@ -1,5 +1,5 @@
 # Runs the nightly watch by default, and any other command on request, including twins.
-# See docs/install.md and compose.yaml.
+# See docs/how-to/install.md and compose.yaml.
 # BASE may be any image of Debian 12 or later.
 ARG BASE=debian:13-slim
 

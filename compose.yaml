@@ -1,5 +1,5 @@
 # Runs the nightly watch, and serves its status page at http://127.0.0.1:8080/.
-# docs/install.md describes the variables.
+# docs/how-to/install.md describes the variables.
 services:
   watch:
     build:

@@ -1,4 +1,4 @@
-"""Generate ``docs/speed.md`` and ``benchmarks/README.md`` from the stored results."""
+"""Generate ``docs/reference/speed.md`` and ``benchmarks/README.md`` from the stored results."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-PAGE = Path(__file__).parents[1] / "docs/speed.md"
+PAGE = Path(__file__).parents[1] / "docs/reference/speed.md"
 DETAILS_PAGE = Path(__file__).with_name("README.md")
 RESULTS = Path(__file__).parent / "results"
 ALIKE = 10
@@ -30,7 +30,7 @@ DETAILS_HEAD = """\
 
     tox -e bench -- NAME
 
-[Performance](../docs/speed.md) has the times of whole commands; this page measures their parts.
+[Performance](../docs/reference/speed.md) has the times of whole commands; this page measures their parts.
 Each heading ends with the benchmark's NAME. Where possible, figures are ratios within one run, so
 they do not depend on the computer's speed. [`results/`](results/) has the full data of both pages,
 and a run also prints whether it meets its goal. Figures from before 2026-12-29 predate version

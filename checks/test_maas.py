@@ -38,7 +38,7 @@ def _operations_restarting_maas(inventory: Inventory) -> tuple[str, ...] | None:
 def test_maas_shows_everything(maas: MaasFacts) -> None:
     """The MAAS API key belongs to an administrator.
 
-    MAAS silently hides data from other users (docs/maas.md).
+    MAAS silently hides data from other users (docs/how-to/maas.md).
     """
     expect(
         value_of(maas.is_admin_key),

@@ -1,4 +1,4 @@
-"""Check what a power failure of any length does to a site with a UPS (docs/power.md).
+"""Check what a power failure of any length does to a site with a UPS (docs/how-to/power.md).
 
 The outcome is calculated from the hosts' timers, the battery, and each machine's shutdown time.
 These checks are warnings, because a UPS's figures are estimates and some cannot be read at all.
@@ -41,7 +41,7 @@ def monitored_ups_is_declared(request: pytest.FixtureRequest, inventory: Invento
     ]:
         raise Unproven(
             f"a UPS monitor runs on {', '.join(names)}, but the inventory declares no UPS, so a "
-            "power failure cannot be simulated; declare the UPS under `power:` (docs/power.md)"
+            "power failure cannot be simulated; declare the UPS under `power:` (docs/how-to/power.md)"
         )
 
 

@@ -6,7 +6,7 @@
 # It has two Proxmox VE nodes, a NAS, MAAS, k3s and Docker. All addresses are from
 # 192.0.2.0/24, which is reserved for documentation and not routed (RFC 5737).
 # Lines marked DECIDE need your judgement; the others are facts to look up.
-# docs/inventory.md describes every key.
+# docs/reference/inventory.md describes every key.
 #
 # As written, this file permits no faults: every `may_break` is commented out, so every
 # drill is refused. Checks and `--plan` only read, so they work.
@@ -86,7 +86,7 @@ nodes:
     api: proxmox
     boot_budget: 6m
     # A small machine without a BMC: omit `out_of_band`, and faults that need one are refused.
-    # Or let a smart plug cut its power (docs/power-control.md):
+    # Or let a smart plug cut its power (docs/how-to/power-control.md):
     # power_switch: {shelly: {address: 192.0.2.40}}
     # DECIDE: without a BMC, blackstart cannot read whether it starts after a power cut. Check
     # its firmware ("after power loss"), then record what you saw and when to check again.
@@ -194,7 +194,7 @@ maas:
   # sent unencrypted.
   url: https://192.0.2.53:5443/MAAS
   # An administrator's key, as `maas apikey --username NAME` prints it. MAAS shows other
-  # users less, so most checks would be unproven (docs/maas.md).
+  # users less, so most checks would be unproven (docs/how-to/maas.md).
   key: env:MAAS_API_KEY
   ca: file:~/.config/blackstart/maas-ca.pem
   # The guest above that runs MAAS. If that has `ssh: true`, the files of its DHCP server
@@ -275,7 +275,7 @@ certificates:
   k3s-2: {guest: k3s-2, port: 6443, ca: file:~/.config/blackstart/k3s-ca.pem}
   k3s-3: {guest: k3s-3, port: 6443, ca: file:~/.config/blackstart/k3s-ca.pem}
 
-# Addresses that move between machines by themselves (keepalived, MetalLB): docs/addresses.md.
+# Addresses that move between machines by themselves (keepalived, MetalLB): docs/how-to/addresses.md.
 # virtual_addresses:
 #   names: {address: 192.0.2.50, held_by: [maas, pihole]}
 #   ingress: {address: 192.0.2.80}
@@ -284,13 +284,13 @@ certificates:
 # interface of the machine that runs the drill (as root, for port 68), but does not accept the
 # offer. An offer from any other server is a finding.
 # DECIDE: with `lease: true`, a drill also takes a lease, renews it and releases it, which shows
-# that the server can still grant one. That briefly uses an address of the pool (docs/dhcp.md).
+# that the server can still grant one. That briefly uses an address of the pool (docs/how-to/dhcp.md).
 dhcp:
   maas: {address: 192.0.2.53, interface: eno1, host: maas, budget: 6m}
 
 # The k3s API shows which nodes are ready, and at which address their peers know them. A server
 # is a guest, or an endpoint such as 192.0.2.74:6443. The token belongs to a service account
-# that may only list nodes; docs/k3s.md has the commands to create it.
+# that may only list nodes; docs/how-to/k3s.md has the commands to create it.
 k3s:
   servers: [k3s-1, k3s-2, k3s-3]
   token: env:K3S_TOKEN
@@ -301,7 +301,7 @@ k3s:
 backups:
   etc_pve: {host: nas, path: /volume1/backups/etc-pve, max_age: 8d}
 
-# Backups that your own command restores in a rehearsal (docs/rehearse.md).
+# Backups that your own command restores in a rehearsal (docs/how-to/rehearse.md).
 # restores:
 #   photos:
 #     host: docker

@@ -1,7 +1,7 @@
 # The inventory of the built-in practice rack, written as you would write your own.
 #
 # An inventory lists the site's machines and services, how quickly each must recover, and
-# which faults are permitted. docs/inventory.md describes every key.
+# which faults are permitted. docs/reference/inventory.md describes every key.
 #
 #   blackstart inventory check inventory/rack.yaml
 #
@@ -464,7 +464,7 @@ dhcp:
 # the API does not answer.
 k3s:
   servers: [k3s1, k3s2, k3s3]
-  # The token of an account that may only list nodes (docs/k3s.md).
+  # The token of an account that may only list nodes (docs/how-to/k3s.md).
   token: rack:k3s-token
   ca: rack:ca.crt
 
@@ -521,7 +521,7 @@ not_applicable:
     reason: QEMU gives these machines the clock of the machine that runs them
   - check: node_is_measured
     targets: [nas1]
-    reason: a node exporter is on the hypervisors only (docs/rack.md)
+    reason: a node exporter is on the hypervisors only (docs/how-to/rack.md)
 
 # The real software that drills exercise here; the report lists it next to the stand-ins.
 real:

@@ -1,6 +1,6 @@
 """Any service restarts, stops or crashes: does it return, and do its clients recover?
 
-Each unit or container that ``units:`` allows in the consent gets a drill (docs/services.md).
+Each unit or container that ``units:`` allows in the consent gets a drill (docs/how-to/services.md).
 """
 
 from __future__ import annotations

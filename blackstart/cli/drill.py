@@ -77,7 +77,7 @@ VALUE_OPTIONS = frozenset(
 QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
 """The pytest options that leave all output to blackstart's plugin."""
 MAIN_JOB = "scenarios/test_node_reboot.py"
-"""The scenarios of the short tour: a graceful reboot and a power cut (docs/adr/0006)."""
+"""The scenarios of the short tour: a graceful reboot and a power cut (docs/development/adr/0006)."""
 BOTH = "--shipped=all"
 """The pytest option that runs the shipped scenarios together with the user's."""
 Extent = Literal["each", "all"] | None
@@ -155,17 +155,17 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     as an argument.
 
     --set NAME=VALUE overrides a parameter of the faults, such as duration=5m or share=90%. A
-    stronger fault needs a limit in the target's consent (docs/faults.md).
+    stronger fault needs a limit in the target's consent (docs/reference/faults.md).
 
     --testinfra PATH requires your testinfra suite to pass before each fault and again after it
-    (docs/testinfra.md). --refuse-blockers refuses a drill whose target has an open critical
-    finding (docs/guards.md).
+    (docs/how-to/testinfra.md). --refuse-blockers refuses a drill whose target has an open critical
+    finding (docs/reference/guards.md).
 
     --simulated needs neither root nor consent, and proves nothing about the real site. Use --world
-    FILE to see drills fail (docs/simulated.md).
+    FILE to see drills fail (docs/how-to/simulated.md).
 
     --twin boots copies of the machines from their real disks on a private network. It needs no
-    --arm, no consent and no BMC, and by default runs a cold start (docs/twin-drills.md).
+    --arm, no consent and no BMC, and by default runs a cold start (docs/how-to/twin-drills.md).
 
     Exit code 0: all drills passed; 1: one failed; 2: usage, inventory or scenario error; 3: a drill
     was refused or is unproven, or none ran.

@@ -30,7 +30,7 @@ Counts = dict[str, int]
 def inventory() -> None:
     """Validate an inventory, or make it the default site.
 
-    An inventory is the YAML file that describes your site (docs/inventory.md).
+    An inventory is the YAML file that describes your site (docs/reference/inventory.md).
     """
 
 

@@ -426,7 +426,7 @@ class ImageSync(Protocol):
     def is_importing(self) -> bool:
         """Return whether an import is reported as running. Raises ``DriverError``.
 
-        ``False`` does not prove that none is running; see ``docs/maas.md``.
+        ``False`` does not prove that none is running; see ``docs/how-to/maas.md``.
         """
 
     def last_import_id(self) -> int:
@@ -486,7 +486,7 @@ class Site:
     probes: Callable[[], ProbeSession]
     """Creates a new session of the site's probes."""
     leases: Callable[[], Mapping[str, Observed[LeaseTrial]]]
-    """Tests a lease at each DHCP server that allows it. For drills only; see ``docs/dhcp.md``."""
+    """Tests a lease at each DHCP server that allows it. For drills only; see ``docs/how-to/dhcp.md``."""
     deadmen: DeadManControl
     circumstances: Circumstances
     every: Callable[[float, Callable[[], None]], AbstractContextManager[None]]

@@ -28,7 +28,9 @@ if TYPE_CHECKING:
     from blackstart.observe.services.model import HostServices
     from blackstart.plugin.service_source import ServiceSource
 
-NO_UNITS = "no consent to {fault} has `units:`, which selects the services (docs/services.md)"
+NO_UNITS = (
+    "no consent to {fault} has `units:`, which selects the services (docs/how-to/services.md)"
+)
 NOT_NAMED = "select it by name with -k, or choose services with --set units=all"
 
 

@@ -46,7 +46,7 @@ def add_options(group: pytest.OptionGroup) -> None:
     group.addoption(
         "--world",
         metavar="FILE",
-        help="with --simulated: a YAML file of failures to simulate (docs/simulated.md)",
+        help="with --simulated: a YAML file of failures to simulate (docs/how-to/simulated.md)",
     )
 
 

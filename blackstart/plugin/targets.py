@@ -27,7 +27,7 @@ NO_POWER_CONTROL = {
     "out-of-band": "{fault} needs a BMC, and no node declares one (`out_of_band:`, `ipmi:`)",
     "power-control": (
         "{fault} needs a BMC or a power switch, and no node declares one (`out_of_band:`, `ipmi:`, "
-        "`power_switch:`; see docs/power-control.md). The fault hard-reset needs neither"
+        "`power_switch:`; see docs/how-to/power-control.md). The fault hard-reset needs neither"
     ),
 }
 """The reason to skip a drill, by the kind of power control that its fault needs."""

@@ -1,4 +1,4 @@
-# Format: docs/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
 title: >-
   Mains power returned during a shutdown, the UPS never cycled its outlets, and all machines stayed
   off
@@ -14,7 +14,7 @@ drifts:
           sed -i 's/^POWERDOWNFLAG/#&/' /etc/nut/upsmon.conf
           systemctl restart nut-monitor.service
     before: cold-start
-    # Findings about a UPS are warnings (docs/power.md).
+    # Findings about a UPS are warnings (docs/how-to/power.md).
     decision: go
     red:
       - {check: ups_is_told_to_cut_its_outlets, target: nas1}

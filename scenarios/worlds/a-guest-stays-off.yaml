@@ -1,4 +1,4 @@
-# What a simulated site does wrong (docs/simulated.md). On the rack, a drill then fails:
+# What a simulated site does wrong (docs/how-to/simulated.md). On the rack, a drill then fails:
 #
 #   blackstart drill --simulated --world scenarios/worlds/a-guest-stays-off.yaml
 

@@ -184,7 +184,7 @@ def test_verify_prints_the_line_of_doctor_for_every_guest_and_store(owner: Owner
 
 
 def test_the_lines_of_the_manual_are_enough(owner: Owner) -> None:
-    page = (ROOT / "docs/proxmox.md").read_text()
+    page = (ROOT / "docs/how-to/proxmox.md").read_text()
     owner.has(f"token:{TOKEN}:0:0::")
     for line in re.findall(r"(?m)^    (pveum (?:role|acl) .*)", page):
         owner.types(line.replace("blackstart@pve", USER))

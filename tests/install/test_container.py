@@ -1,4 +1,4 @@
-"""The Containerfile and the Compose file keep the promises of docs/install.md."""
+"""The Containerfile and the Compose file keep the promises of docs/how-to/install.md."""
 
 from __future__ import annotations
 
@@ -48,5 +48,5 @@ def test_the_build_context_has_everything_that_the_package_links_to():
 
 
 def test_the_manual_lists_every_variable():
-    manual = (ROOT / "docs/install.md").read_text()
+    manual = (ROOT / "docs/how-to/install.md").read_text()
     assert [it for it in re.findall(r"\$\{(\w+)", COMPOSE) if f"`{it}`" not in manual] == []

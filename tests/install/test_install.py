@@ -1,4 +1,4 @@
-"""The commands of docs/install.md, run with the real uv and pipx.
+"""The commands of docs/how-to/install.md, run with the real uv and pipx.
 
 They download packages, so they run only if ``BLACKSTART_TEST_INSTALL`` is set.
 """
@@ -21,7 +21,7 @@ from tests.support.common import wheel
 EXAMPLE_URL = "https://git.example.org/blackstart"
 COMMANDS = re.findall(
     r"^    ((?:uv tool|pipx) install .*)",
-    (wheel.ROOT / "docs/install.md").read_text(),
+    (wheel.ROOT / "docs/how-to/install.md").read_text(),
     re.MULTILINE,
 )
 IDS = [f"{it.split()[0]}-{'git' if EXAMPLE_URL in it else 'clone'}" for it in COMMANDS]

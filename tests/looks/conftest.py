@@ -17,7 +17,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--looks",
         metavar="DIR",
         type=Path,
-        help="directory with further .look files (docs/cases.md)",
+        help="directory with further .look files (docs/development/cases.md)",
     )
 
 

@@ -42,7 +42,7 @@ WITHOUT_RESERVED_IPS = ("3.4", "3.5")
 NO_ADMINISTRATOR = (
     "the API key does not belong to an administrator, and MAAS silently omits what "
     "non-administrators "
-    "may not see (docs/maas.md)"
+    "may not see (docs/how-to/maas.md)"
 )
 FILTERS = Cause(
     "MAAS",

@@ -30,7 +30,7 @@ LEFT_STOPPED = "nothing_is_left_stopped"
 
 
 class Breaks(StrEnum):
-    """What the problem would break (docs/checks.md)."""
+    """What the problem would break (docs/explanation/checks.md)."""
 
     BOOT = "boot"
     DELAY = "delay"

@@ -3,7 +3,7 @@
 The models are strict (an unknown key is an error), frozen, and free of secrets: they hold
 references, which ``blackstart.secrets`` resolves on use. Cross-references are validated in
 ``blackstart.model.site.references``. The docstrings of the sections and their keys become the JSON
-schema's descriptions and ``docs/inventory.md``.
+schema's descriptions and ``docs/reference/inventory.md``.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class Maas(Hosted):
     """The URL of MAAS, as ``https://ADDRESS[:PORT]/MAAS``."""
     key: Reference
     """A reference to the API key, ``CONSUMER:TOKEN:SECRET`` as ``maas apikey`` prints it.
-    ``docs/maas.md`` lists the rights that it needs."""
+    ``docs/how-to/maas.md`` lists the rights that it needs."""
     ca: FileReference | None = None
     """A reference to the CA certificate that MAAS's certificate is verified against."""
     fingerprint: Fingerprint | None = None

@@ -69,9 +69,9 @@ def render_dhcp_section(maas: MaasServices, host: str | None, *, is_seen: bool) 
     body = {"address": maas.address, "interface": maas.interface or "INTERFACE", "budget": BUDGET}
     text = dump_yaml({"dhcp": {host or "maas": body | ({"host": host} if host else {})}})
     if maas.interface and is_seen:
-        yield "# decide: probing DHCP needs permission to bind UDP port 68 (docs/dhcp.md)."
+        yield "# decide: probing DHCP needs permission to bind UDP port 68 (docs/how-to/dhcp.md)."
         yield text
         return
     yield "# decide: MAAS serves DHCP. Uncomment this with the address of its rack controller, and"
-    yield "#   the interface of this machine in that network (docs/dhcp.md)."
+    yield "#   the interface of this machine in that network (docs/how-to/dhcp.md)."
     yield from (f"# {line}" for line in text.splitlines())

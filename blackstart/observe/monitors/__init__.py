@@ -1,4 +1,4 @@
-"""Use the owner's monitoring as evidence. See ``docs/monitors.md``.
+"""Use the owner's monitoring as evidence. See ``docs/how-to/monitors.md``.
 
 - ``prometheus``, ``alertmanager``, ``uptime_kuma``: one ``model.Vendor`` each.
 - ``labels``, ``promql``: parse and clean what the servers return.

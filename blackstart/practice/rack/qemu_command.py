@@ -23,7 +23,7 @@ panic, and the second selects a clock source that is slow to emulate.
 ALONE = "maxcpus=1 noreplace-smp"
 """Kernel arguments that boot an emulated machine on one CPU; the initramfs starts the others. QEMU
 10.0 crashes or loses a device access when one CPU uses a device while another changes the PCI
-address map (docs/pitfalls.md).
+address map (docs/development/pitfalls.md).
 """
 # QEMU's emulation of CMPXCHG16B leaves a stale condition code (7.2 and 10.0; RFLAGS gets pointer
 # bits: random kernel oopses, because SLUB uses it). A model without AVX, because glibc would use

@@ -20,7 +20,7 @@ from blackstart.practice.replay.model import Drift, Incident
 from blackstart.practice.replay.rules import problems
 
 FILE = "incident.yaml"
-FORMAT = "docs/incidents.md describes the format"
+FORMAT = "docs/how-to/incidents.md describes the format"
 
 
 @dataclass(frozen=True)

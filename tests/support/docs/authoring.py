@@ -29,9 +29,9 @@ from blackstart.plugin import scenarios, targets
 from tests.support.docs.public_api import HELPERS, exported_names
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs/write.md"
-API_PAGE = ROOT / "docs/api.md"
-HELPERS_PAGE = ROOT / "docs/helpers.md"
+PAGE = ROOT / "docs/how-to/write.md"
+API_PAGE = ROOT / "docs/reference/api.md"
+HELPERS_PAGE = ROOT / "docs/reference/helpers.md"
 STARTER = ROOT / "blackstart/cli/starter"
 MADE = re.compile(
     r"(?P<begin><!-- made: (?P<name>[a-z ]+) -->)(?P<line>\n?).*?(?P<end><!-- /made -->)", re.DOTALL
@@ -50,17 +50,17 @@ Row = tuple[str, ...]
 
 
 def write_page() -> str:
-    """Return ``docs/write.md`` with its generated sections up to date."""
+    """Return ``docs/how-to/write.md`` with its generated sections up to date."""
     return _regenerated(PAGE)
 
 
 def api_page() -> str:
-    """Return ``docs/api.md`` with its generated sections up to date."""
+    """Return ``docs/reference/api.md`` with its generated sections up to date."""
     return _regenerated(API_PAGE)
 
 
 def helpers_page() -> str:
-    """Return ``docs/helpers.md`` with its generated section up to date."""
+    """Return ``docs/reference/helpers.md`` with its generated section up to date."""
     return _regenerated(HELPERS_PAGE)
 
 

@@ -1,4 +1,4 @@
-"""``docs/checks-catalogue.md`` is made from the marks and docstrings of ``checks/``."""
+"""``docs/reference/checks-catalogue.md`` is made from the marks and docstrings of ``checks/``."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from blackstart.model.results.finding import Breaks, Severity
 from tests.support.paths import ROOT
 
-CATALOGUE = ROOT / "docs/checks-catalogue.md"
+CATALOGUE = ROOT / "docs/reference/checks-catalogue.md"
 MODULES = {path.stem: ast.parse(path.read_text()) for path in sorted(ROOT.glob("checks/test_*.py"))}
 HEAD = """\
 <!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/checks/test_catalogue.py -->

@@ -19,7 +19,7 @@ from tests import preloaded
 from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
 
-PAGE = (ROOT / "docs/simulated.md").read_text()
+PAGE = (ROOT / "docs/how-to/simulated.md").read_text()
 SCENARIOS = """
 import pytest
 from blackstart.errors import Unproven

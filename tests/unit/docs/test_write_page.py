@@ -1,4 +1,4 @@
-"""What ``docs/write.md`` shows to authors works as it stands there."""
+"""What ``docs/how-to/write.md`` shows to authors works as it stands there."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from tests.support.docs.public_api import HELPERS, MODULES, exported_names
 from tests.support.paths import ROOT
 
 FOLDERS = ("checks", "scenarios", "blackstart/cli/starter")
-PAGES = ("README.md", "docs/write.md")
+PAGES = ("README.md", "docs/how-to/write.md")
 
 
 def internal_names(source: str) -> list[str]:

@@ -184,6 +184,6 @@ def test_no_module_is_part_of_an_import_cycle() -> None:
 
 
 def test_the_architecture_page_names_every_package() -> None:
-    page = (PACKAGE.parent / "docs/architecture.md").read_text()
+    page = (PACKAGE.parent / "docs/development/architecture.md").read_text()
     packages = [path.parent.name for path in PACKAGE.glob("*/__init__.py")]
     assert [name for name in packages if f"{name}/" not in page] == []

@@ -1,7 +1,7 @@
 """Show a host's disks as they were at one moment, from snapshots that its owner consents to.
 
 ``plan`` says what would be snapshotted, and ``hold`` takes the snapshots for a block. See
-``docs/twin-drills.md``.
+``docs/how-to/twin-drills.md``.
 
 ``layout.py`` reads the host's storage. ``lvm.py``, ``zfs.py`` and ``btrfs.py`` (with
 ``btrfs_trees.py``) each find what they can snapshot, and which regions of the disks must then be

@@ -1,4 +1,4 @@
-"""Run drills on twins of a whole site (``drill --twin``); see docs/adr/0016.
+"""Run drills on twins of a whole site (``drill --twin``); see docs/development/adr/0016.
 
 Two processes take part. The *reader* has the real network and only reads the hosts:
 

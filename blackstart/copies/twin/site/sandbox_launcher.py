@@ -118,6 +118,6 @@ if __name__ == "__main__":
         sys.stderr.write(
             f"no twin was booted, because the drills could not be isolated from the real network "
             f"({error.strerror or error}). Allow unprivileged user namespaces; "
-            "see docs/twin-drills.md\n"
+            "see docs/how-to/twin-drills.md\n"
         )
     sys.exit(3)

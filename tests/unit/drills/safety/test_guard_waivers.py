@@ -20,7 +20,7 @@ from blackstart.errors import UsageError
 from tests.support.drills.guard_inputs import answer, request_for
 from tests.support.paths import ROOT
 
-DOCUMENT = ROOT / "docs/guards.md"
+DOCUMENT = ROOT / "docs/reference/guards.md"
 
 
 def waiving(request: Request, **waive: str) -> Request:

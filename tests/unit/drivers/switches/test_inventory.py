@@ -11,7 +11,7 @@ from blackstart.errors import InventoryError
 from blackstart.loader.inventory import parse
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs/power-control.md"
+PAGE = ROOT / "docs/how-to/power-control.md"
 PLUG = "{shelly: {address: 192.0.2.40}}"
 
 
