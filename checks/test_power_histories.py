@@ -41,7 +41,8 @@ def monitored_ups_is_declared(request: pytest.FixtureRequest, inventory: Invento
     ]:
         raise Unproven(
             f"a UPS monitor runs on {', '.join(names)}, but the inventory declares no UPS, so a "
-            "power failure cannot be simulated; declare the UPS under `power:` (docs/how-to/power.md)"
+            "power failure cannot be simulated; declare the UPS under `power:` "
+            "(docs/how-to/power.md)"
         )
 
 

@@ -3,7 +3,8 @@
 On a hypervisor, a runaway process can use up memory until the OOM killer kills the biggest process,
 a guest. Nothing restarts such a guest, so the drill's undo starts it, and the report says so.
 On a host without guests the kernel kills a service or container, which must return by itself.
-``test_oom_kill`` has it kill each service in the consent's ``units:`` in turn (docs/how-to/memory.md).
+``test_oom_kill`` has it kill each service in the consent's ``units:`` in turn
+(docs/how-to/memory.md).
 """
 
 from __future__ import annotations

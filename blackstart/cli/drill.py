@@ -77,7 +77,7 @@ VALUE_OPTIONS = frozenset(
 QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
 """The pytest options that leave all output to blackstart's plugin."""
 MAIN_JOB = "scenarios/test_node_reboot.py"
-"""The scenarios of the short tour: a graceful reboot and a power cut (docs/development/adr/0006)."""
+"""The scenarios of the short tour: a graceful reboot and a power cut (ADR 0006)."""
 BOTH = "--shipped=all"
 """The pytest option that runs the shipped scenarios together with the user's."""
 Extent = Literal["each", "all"] | None

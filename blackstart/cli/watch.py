@@ -223,7 +223,8 @@ def send_test(inventory_file: str) -> None:
     inventory = load(Path(inventory_file))
     if inventory.notify is None or not inventory.notify.to:
         raise UsageError(
-            "the inventory has no notification destination; add `notify:` as in docs/how-to/watch.md"
+            "the inventory has no notification destination; "
+            "add `notify:` as in docs/how-to/watch.md"
         )
     title = f"TEST {inventory.site}: notifications from blackstart work"
     results = send_message(inventory.notify.to, Message(Verdict.PASS, title, "This is a test."))

@@ -486,7 +486,7 @@ class Site:
     probes: Callable[[], ProbeSession]
     """Creates a new session of the site's probes."""
     leases: Callable[[], Mapping[str, Observed[LeaseTrial]]]
-    """Tests a lease at each DHCP server that allows it. For drills only; see ``docs/how-to/dhcp.md``."""
+    """Tests a lease at each DHCP server that allows it. For drills only (docs/how-to/dhcp.md)."""
     deadmen: DeadManControl
     circumstances: Circumstances
     every: Callable[[float, Callable[[], None]], AbstractContextManager[None]]
@@ -526,7 +526,7 @@ class Site:
     poll_s: float = 1.0
     """Seconds between polls of the probes near the end of a wait for steady state."""
     state_readers: Mapping[str, Any] | None = None
-    """A ``observe.hoststate.read.StateReader`` for each host that drills compare; ``None`` if simulated."""
+    """A ``StateReader`` for each host that drills compare; ``None`` if simulated."""
     guest_readers: Mapping[str, Any] | None = None
     """The same for guests without an ssh login, which are compared only if they can be entered."""
     offer_listener: EarlyOfferLook | None = None

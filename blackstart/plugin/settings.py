@@ -23,7 +23,8 @@ def add_options(group: pytest.OptionGroup) -> None:
         default=[],
         dest="fault_settings",
         metavar="NAME=VALUE",
-        help="override a parameter of the selected faults, such as duration=5m (docs/reference/faults.md)",
+        help="override a parameter of the selected faults, such as duration=5m "
+        "(docs/reference/faults.md)",
     )
 
 

@@ -1,4 +1,4 @@
-"""The k3s driver against a real kube-apiserver and etcd, set up with the commands of docs/how-to/k3s.md.
+"""The k3s driver against a real kube-apiserver and etcd, set up as in docs/how-to/k3s.md.
 
 The responses are also compared with the constants and schemas that the rack's stand-in is held to.
 """

@@ -1,4 +1,4 @@
-"""``verify --before`` and the guards of a drill agree, except where docs/reference/guards.md says so."""
+"""``verify --before`` and the guards of a drill agree, except as in docs/reference/guards.md."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
 EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
 """An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
 FULL_EMULATED_CPU = "max,-vmx,-svm,-la57"
-"""Has every instruction that QEMU emulates. That includes cx16; see docs/development/pitfalls.md."""
+"""Has every instruction that QEMU emulates, including cx16; see docs/development/pitfalls.md."""
 _NESTING = "+svm,+npt,+xsave,+xsaveopt,+xgetbv1,+avx"
 """Without cx16, a QEMU in the twin needs AVX for its 128-bit atomic operations."""
 _SATA_PORTS = 6

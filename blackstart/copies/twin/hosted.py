@@ -31,7 +31,7 @@ def running_guests(state: HostState) -> dict[str, Guest]:
 
 
 def guest_problem(loss: Loss, baseline: Baseline) -> Problem | None:
-    """Return a loss from ``copies.twin.guests`` as a problem of the hypervisor; ``None`` for others."""
+    """Return a loss from ``guests/`` as a problem of the hypervisor; ``None`` for others."""
     if loss.host == baseline.name:
         return None
     for name, guest in running_guests(baseline.state).items():

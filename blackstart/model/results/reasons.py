@@ -1,6 +1,7 @@
 """The reasons why a drill can fail or be unproven, other than its invariants.
 
-The values are the names of judgements in journals and reports. ``docs/reference/faults.md`` lists them.
+The values are the names of judgements in journals and reports. ``docs/reference/faults.md`` lists
+them.
 """
 
 from __future__ import annotations

@@ -185,7 +185,7 @@ async def serve(settings: Settings) -> None:
 
 
 def main() -> None:
-    """Run the controller. This is the entry point of ``python -m blackstart.practice.rack.controller``."""
+    """Run the controller. This is the entry point of its process."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     logging.getLogger("qemu").setLevel(logging.CRITICAL)
     settings = Settings(**json.loads(sys.stdin.read()))

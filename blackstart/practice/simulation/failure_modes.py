@@ -74,7 +74,8 @@ UndoKind = Annotated[str, Named("undo")]
 class Lies(BaseModel):
     """The failures of a simulated site; by default it has none.
 
-    Times are seconds since the drill began. The field docstrings appear in ``docs/reference/worlds.md``.
+    Times are seconds since the drill began. The field docstrings appear in
+    ``docs/reference/worlds.md``.
     """
 
     model_config = ConfigDict(extra="forbid", use_attribute_docstrings=True)

@@ -17,17 +17,39 @@ from tests.support.paths import ROOT
 
 PACKAGE = ROOT / "blackstart"
 
-ORDER = """
-    linux _compat pace runtime
-    model errors secrets loader ui drivers clusters preconditions hoststate suites monitors
-    probes graph
-    collect services faults invariants safety upgrades forecast power checking reports rehearsal
-    replay drill twin discover doctor verification monitoring connect simulation rack locate
-""".split()  # noqa: SIM905
+GROUPS = {
+    "linux": "",
+    "_compat": "",
+    "pace": "",
+    "runtime": "",
+    "model": "",
+    "errors": "",
+    "secrets": "",
+    "loader": "",
+    "ui": "",
+    "drivers": "",
+    "observe": "clusters hoststate suites monitors probes collect services discover doctor",
+    "predict": "graph upgrades forecast power",
+    "drills": "preconditions faults invariants safety engine",
+    "checking": "",
+    "reports": "",
+    "verify": "verification automation",
+    "copies": "rehearsal twin",
+    "connect": "",
+    "practice": "replay simulation rack",
+    "locate": "",
+}
+"""The groups and the support packages between them, with the packages of each group."""
+ORDER = [
+    part
+    for group, packages in GROUPS.items()
+    for part in (group, *(f"{group}.{package}" for package in packages.split()))
+]
 """Each package or module may import only those before it."""
-PURE = {"model", "preconditions", "graph", "invariants", "checking"}
+PURE = {"model", "drills.preconditions", "predict.graph", "drills.invariants", "checking"}
 """These do no I/O, so they import no driver."""
-ONLY_BY = {"rack": {"locate"}, "simulation": set(), "twin": {"rack"}}
+RACK = "practice.rack"
+ONLY_BY = {RACK: {"locate"}, "practice.simulation": set(), "copies.twin": {RACK}}
 """Packages that only these may import, besides the entry points."""
 ABOVE_ALL = {"api", "facts", "helpers", "plugin", "cli", "__init__", "__main__"}
 """These import any part but the rack, which is an application of the product."""
@@ -38,7 +60,8 @@ NAMES_THE_RACK = {"cli/main.py", "practice/replay/rack_control.py"}
 def part_of(module: str) -> str:
     if module == "blackstart.connect.locate":  # it imports the rack, so it has its own place
         return "locate"
-    return module.split(".")[1] if module.count(".") else "__init__"
+    names = module.removesuffix(".__init__").split(".")[1:] or ["__init__"]
+    return ".".join(names[:2]) if GROUPS.get(names[0]) else names[0]
 
 
 def imports(path: Path) -> set[str]:
@@ -50,10 +73,8 @@ def imports(path: Path) -> set[str]:
         elif node.level:
             base = package[: len(package) - node.level + 1]
             found.add(".".join([*base, node.module] if node.module else base))
-        elif node.module in {"blackstart", "blackstart.connect"}:
-            found |= {f"{node.module}.{name.name}" for name in node.names}
         else:
-            found.add(node.module or "")
+            found |= {f"{node.module}.{name.name}" for name in node.names}
     return {part_of(name) for name in found if name.startswith("blackstart.")}
 
 
@@ -61,7 +82,7 @@ def imports(path: Path) -> set[str]:
 FILES = sorted(
     path
     for path in PACKAGE.rglob("*.py")
-    if path.relative_to(PACKAGE).parts[0] not in {"starter", "scenarios", "checks", "incidents"}
+    if not {"starter", "scenarios", "checks", "incidents"} & {*path.relative_to(PACKAGE).parts}
 )
 
 
@@ -73,7 +94,7 @@ def allowed(part: str) -> set[str]:
 def mistakes(path: Path) -> Iterator[str]:
     part = part_of(".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts))
     if part in ABOVE_ALL:
-        wrong = imports(path) & {"rack"}
+        wrong = imports(path) & {RACK}
     elif part in ORDER:
         wrong = imports(path) - allowed(part)
     else:
@@ -90,12 +111,20 @@ def test_a_part_imports_only_what_is_below_it() -> None:
 
 
 def test_twins_import_nothing_from_rehearsals() -> None:
-    assert [path for path in (PACKAGE / "twin").rglob("*.py") if "rehearsal" in imports(path)] == []
+    imported = set().union(*map(imports, (PACKAGE / "copies/twin").rglob("*.py")))
+    assert "copies.twin" in imported
+    assert "copies.rehearsal" not in imported
 
 
-def test_an_import_the_wrong_way_would_be_seen() -> None:
-    assert "rack" in imports(PACKAGE / "connect/locate.py")
-    assert [part for part in ORDER if "rack" in allowed(part)] == ["rack", "locate"]
+def test_package_has_few_enough_directories_to_survey() -> None:
+    assert len(list(PACKAGE.glob("*/__init__.py"))) <= 22
+
+
+def test_import_against_the_order_is_detected() -> None:
+    assert RACK in imports(PACKAGE / "connect/locate.py")
+    assert [part for part in ORDER if RACK in allowed(part)] == [RACK, "locate"]
+    assert "drills.faults" not in allowed("observe.collect")
+    assert "observe.collect" not in allowed("observe.hoststate")
     assert "drivers" not in allowed("checking")
 
 
